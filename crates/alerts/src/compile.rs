@@ -2,58 +2,73 @@
 
 use watershed_panels::{Invalid, Span, at_most, invalid};
 
-use crate::file::{Group, RuleFile, RuleText};
-use crate::rule::Rule;
+use crate::file::{Group, RuleFile};
+use crate::rule::{Inherited, Rule};
 
-const GROUPS_MAX: usize = 400;
-const RULES_MAX: usize = 200;
 const INTERVAL_MIN: Span = Span(1_000);
 
 impl RuleFile {
-    /// Reads a file, and checks its groups.
+    /// Reads a file, and checks its groups but not their rules.
     ///
     /// # Errors
-    /// With the first mistake, its group and its rule.
+    /// With the first mistake and its group.
     pub fn read(bytes: &[u8]) -> Result<Self, Invalid> {
         let file: Self = watershed_panels::read(bytes)?;
-        at_most("groups", file.groups.len(), "entries", GROUPS_MAX)?;
         for (at, group) in file.groups.iter().enumerate() {
+            group.check()?;
             if file.groups[..at]
                 .iter()
                 .any(|other| other.name == group.name)
             {
                 return invalid(format!("group {:.200?}: is there twice", group.name));
             }
-            group.compile()?;
         }
         Ok(file)
     }
 }
 
 impl Group {
-    /// Checks the rules, and prepares them for evaluation.
+    fn place(&self) -> String {
+        format!("group \"{:.200}\"", self.name)
+    }
+
+    /// Checks all but the rules.
     ///
     /// # Errors
-    /// With the first mistake, its group and its rule.
-    pub fn compile(&self) -> Result<Vec<Rule>, Invalid> {
-        let rules = || {
-            if self.name.is_empty() || self.name.contains(char::is_control) {
-                return invalid("name: is empty or has a control character");
-            }
-            at_most("name", self.name.len(), "bytes", 200)?;
-            at_most("rules", self.rules.len(), "entries", RULES_MAX)?;
-            if self.interval_ms() < INTERVAL_MIN.0 {
-                return invalid(format!(
-                    "interval: {} is less than {INTERVAL_MIN}",
-                    self.interval
-                ));
-            }
-            let rule = |(at, text): (usize, &RuleText)| {
-                let place = || format!("rule {} ({:.100}{:.100})", at + 1, text.alert, text.record);
-                Rule::new(self, at).map_err(|mistake| mistake.within(place()))
-            };
-            self.rules.iter().enumerate().map(rule).collect()
+    /// With the first mistake.
+    pub fn check(&self) -> Result<(), Invalid> {
+        let checked = if self.name.is_empty() || self.name.contains(char::is_control) {
+            invalid("name: is empty or has a control character")
+        } else if self.interval_ms() < INTERVAL_MIN.0 {
+            invalid(format!(
+                "interval: {} is less than {INTERVAL_MIN}",
+                self.interval
+            ))
+        } else {
+            at_most("name", self.name.len(), "bytes", 200)
         };
-        rules().map_err(|mistake| mistake.within(format!("group \"{:.200}\"", self.name)))
+        checked.map_err(|mistake| mistake.within(self.place()))
+    }
+
+    /// Checks and prepares the rules of a new group, one at a time. A mistake names its rule.
+    pub fn new_rules(&self) -> impl Iterator<Item = Result<Rule, Invalid>> {
+        self.rules_after(Rule::check)
+    }
+
+    /// Prepares the rules of a stored group. One that is beyond a limit fails when it is evaluated.
+    pub fn stored_rules(&self) -> impl Iterator<Item = Result<Rule, Invalid>> {
+        self.rules_after(|_| Ok(()))
+    }
+
+    fn rules_after(
+        &self,
+        check: fn(&Rule) -> Result<(), Invalid>,
+    ) -> impl Iterator<Item = Result<Rule, Invalid>> {
+        let inherited = Inherited::of(self);
+        self.rules.iter().enumerate().map(move |(at, text)| {
+            let place = || format!("rule {} ({:.100}{:.100})", at + 1, text.alert, text.record);
+            let rule = Rule::new(self, &inherited, at).and_then(|rule| check(&rule).map(|()| rule));
+            rule.map_err(|mistake| mistake.within(place()).within(self.place()))
+        })
     }
 }

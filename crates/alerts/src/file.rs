@@ -2,14 +2,20 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
-use watershed_panels::{Labels, Panel, Span, is_default, one_or_many, one_or_many_schema};
+use watershed_panels::{
+    Labels, Panel, Span, bounded_list, is_default, one_or_many, one_or_many_schema,
+};
 
+const GROUPS_MAX: usize = 400;
+const RULES_MAX: usize = 200;
 const INTERVAL_DEFAULT: Span = Span(60_000);
 
 /// Alert rules and recording rules, in the format of Prometheus with further kinds of queries.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RuleFile {
+    #[serde(deserialize_with = "group_list")]
+    #[schemars(with = "Vec<Group>")]
     pub groups: Vec<Group>,
 }
 
@@ -37,9 +43,17 @@ pub struct Group {
     #[serde(skip_serializing_if = "is_default", deserialize_with = "one_or_many")]
     #[schemars(schema_with = "one_or_many_schema")]
     pub notify: Vec<String>,
-    #[serde(deserialize_with = "empty_if_null")]
+    #[serde(deserialize_with = "rule_list")]
     #[schemars(with = "Option<Vec<RuleText>>")]
     pub rules: Vec<RuleText>,
+}
+
+fn group_list<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Group>, D::Error> {
+    bounded_list(from, "groups", GROUPS_MAX)
+}
+
+fn rule_list<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<RuleText>, D::Error> {
+    bounded_list(from, "rules", RULES_MAX)
 }
 
 fn empty_if_null<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(

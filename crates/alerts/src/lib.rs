@@ -6,6 +6,8 @@
 mod compile;
 mod file;
 mod format;
+mod group_state;
+mod matches;
 mod notification;
 mod rule;
 mod state;
@@ -14,6 +16,23 @@ mod template;
 mod tests;
 
 pub use file::{ErrorChange, Group, RuleFile, RuleText};
+pub use group_state::{GroupState, Problem};
+pub use matches::{Matches, RuleError, Sample};
 pub use notification::{Notification, Route, Silence, Silences};
-pub use rule::{Rule, Sample, Source};
-pub use state::{Alert, EVENT_NAME, GroupState, Phase, RuleState, Transition};
+pub use rule::{LABEL_BYTES_MAX, Rule, Source};
+pub use state::{Alert, EVENT_NAME, Erased, Phase, RuleState, SERIES_NAME, Transition};
+pub use template::Environment;
+
+/// The memory of an entry of a map, besides its texts.
+const ENTRY_BYTES: usize = 96;
+
+fn bytes_of(labels: &watershed_panels::Labels) -> usize {
+    let entry = |(name, value): (&String, &String)| ENTRY_BYTES + name.len() + value.len();
+    labels.iter().map(entry).sum()
+}
+
+fn cut(text: &mut String, bytes_max: usize) {
+    if text.len() > bytes_max {
+        *text = text[..text.floor_char_boundary(bytes_max)].to_owned();
+    }
+}

@@ -3,9 +3,9 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_panels::{Invalid, Labels, at_most, invalid};
-use watershed_promql::Matcher;
+use watershed_promql::{Matcher, Selectors};
 
-use crate::state::{Alert, Phase, RuleState};
+use crate::state::{Alert, Erased, Phase, RuleState};
 
 /// A destination, as far as the timing of notifications is concerned.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,16 +34,13 @@ pub struct Silence {
 
 impl Silence {
     /// Checks the silence, and returns its matchers.
-    ///
-    /// # Errors
-    /// With the first mistake.
-    pub fn compile(&self) -> Result<Vec<Matcher>, Invalid> {
+    fn compile(&self, selectors: &mut Selectors) -> Result<Vec<Matcher>, Invalid> {
         at_most("matchers", self.matchers.len(), "bytes", 8 << 10)?;
         at_most("comment", self.comment.len(), "bytes", 1 << 10)?;
         if self.ends_at_ms <= self.starts_at_ms {
             return invalid("ends_at_ms: must be after starts_at_ms");
         }
-        let matchers = watershed_promql::parse_selector(&self.matchers);
+        let matchers = selectors.parse(&self.matchers);
         let matchers = matchers.map_err(|error| Invalid(format!("matchers: {error}")))?;
         if matchers
             .iter()
@@ -55,29 +52,52 @@ impl Silence {
     }
 }
 
-/// The silences of a tenant.
-#[derive(Clone, Debug, Default)]
-pub struct Silences(Vec<(Silence, Vec<Matcher>)>);
-
-/// Reads stored values, which were checked when they were stored.
-impl<'a> FromIterator<&'a [u8]> for Silences {
-    fn from_iter<I: IntoIterator<Item = &'a [u8]>>(values: I) -> Self {
-        let read = |value| {
-            let silence: Silence = serde_json::from_slice(value).ok()?;
-            let matchers = silence.compile().ok()?;
-            Some((silence, matchers))
-        };
-        Self(values.into_iter().filter_map(read).collect())
-    }
+/// The silences of a tenant. Together, their regular expressions have the limit of one query.
+#[derive(Debug, Default)]
+pub struct Silences {
+    compiled: Vec<(Silence, Vec<Matcher>)>,
+    selectors: Selectors,
+    /// The stored ones that are beyond the limit, and hold nothing back.
+    pub ignored: usize,
 }
 
 impl Silences {
+    /// Reads the stored values that have not ended.
+    pub fn read<'a>(values: impl Iterator<Item = &'a [u8]>, now_ms: i64) -> Self {
+        let mut all = Self::default();
+        let silences = values.filter_map(|value| serde_json::from_slice::<Silence>(value).ok());
+        for silence in silences.filter(|silence| silence.ends_at_ms > now_ms) {
+            let is_ignored = all.add(silence).is_err();
+            all.ignored += usize::from(is_ignored);
+        }
+        all
+    }
+
+    /// Adds one.
+    ///
+    /// # Errors
+    /// With its first mistake.
+    pub fn add(&mut self, silence: Silence) -> Result<(), Invalid> {
+        let matchers = silence.compile(&mut self.selectors)?;
+        self.compiled.push((silence, matchers));
+        Ok(())
+    }
+
+    /// An estimate of their memory.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        let texts = self.compiled.iter().map(|(silence, matchers)| {
+            2 * silence.matchers.len() + silence.comment.len() + size_of_val(&matchers[..])
+        });
+        self.selectors.bytes() + texts.sum::<usize>()
+    }
+
     /// Whether an alert with these labels is silenced.
     #[must_use]
     pub fn cover(&self, labels: &Labels, now_ms: i64) -> bool {
         let matches =
             |one: &Matcher| one.matches(labels.get(one.name()).map_or("", String::as_str));
-        self.0.iter().any(|(silence, matchers)| {
+        self.compiled.iter().any(|(silence, matchers)| {
             (silence.starts_at_ms..silence.ends_at_ms).contains(&now_ms)
                 && matchers.iter().all(matches)
         })
@@ -99,6 +119,7 @@ impl Alert {
         match (self.phase(), self.announced.get(&route.name)) {
             (Phase::Pending, _) | (_, Some(Phase::Resolved)) => false,
             (Phase::Resolved, Some(_)) => true,
+            _ if self.erased == Erased::Surely => false,
             _ => !silences.cover(&self.labels, now_ms),
         }
     }

@@ -1,30 +1,47 @@
-//! A checked rule, and the step from the result of its query to the labels of its alerts.
+//! A checked rule.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use watershed_panels::{Invalid, Labels, Query, QueryKind, Span, at_most, invalid};
-use watershed_promql::{Kind, NAME, Steps};
+use watershed_promql::{Kind, Steps};
 
+use crate::bytes_of;
 use crate::file::{ErrorChange, Group, RuleText};
 use crate::template::Template;
 
-/// The alerts of one rule, unless its group has a lower limit.
+/// The alerts of one rule.
 pub(crate) const ALERTS_MAX: usize = 1_000;
+pub(crate) const LABELS_MAX: usize = 64;
+/// Longer names and values of labels are cut.
+pub const LABEL_BYTES_MAX: usize = 512;
 const WINDOW_DEFAULT: Span = Span(300_000);
 const LOOKBACK_DEFAULT: Span = Span(3_600_000);
-const LABELS_MAX: usize = 64;
-/// Longer names and values of labels are cut.
-const LABEL_BYTES_MAX: usize = 512;
+/// The labels of a group, which each of its rules renders, and the names of a rule's destinations.
+const GROUP_LABELS_BYTES_MAX: usize = 16 << 10;
+const NOTIFY_BYTES_MAX: usize = 1 << 10;
+const WARNINGS_MAX: usize = 4;
 
-/// One row or series of a result.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Sample {
-    pub labels: Labels,
-    pub value: f64,
-    /// The search for the events behind it.
-    pub events: String,
-    /// Annotations that the rule's own replace.
-    pub notes: Labels,
+/// The parts of a group that its rules share.
+pub(crate) struct Inherited {
+    labels: Arc<Labels>,
+    excess: Result<(), Invalid>,
+}
+
+impl Inherited {
+    pub(crate) fn of(group: &Group) -> Self {
+        let bytes = bytes_of(&group.labels);
+        let excess = at_most(
+            "labels of the group",
+            bytes,
+            "bytes",
+            GROUP_LABELS_BYTES_MAX,
+        );
+        let labels = excess.is_ok().then(|| group.labels.clone());
+        Self {
+            labels: Arc::new(labels.unwrap_or_default()),
+            excess,
+        }
+    }
 }
 
 /// The way in which the samples of a rule are found.
@@ -54,10 +71,12 @@ pub struct Rule {
     pub notify: Vec<String>,
     /// Parts of the rule that have no effect.
     pub warnings: Vec<String>,
-    limit: usize,
-    above: Option<f64>,
-    labels: Vec<(String, Template)>,
-    annotations: Vec<(String, Template)>,
+    /// The limit that it exceeds.
+    pub excess: Result<(), Invalid>,
+    /// With more alerts it fails; 0 for no such limit.
+    pub(crate) limit: usize,
+    pub(crate) above: Option<f64>,
+    group_labels: Arc<Labels>,
 }
 
 impl RuleText {
@@ -140,16 +159,15 @@ fn check_expr(text: &str) -> Result<(), Invalid> {
 }
 
 impl Rule {
-    pub(crate) fn new(group: &Group, at: usize) -> Result<Self, Invalid> {
+    pub(crate) fn new(group: &Group, inherited: &Inherited, at: usize) -> Result<Self, Invalid> {
         let text = &group.rules[at];
         let (query, source) = text.query()?;
         let range = text.panel.as_ref().and_then(|panel| panel.range);
         let window = text.window.or(range).unwrap_or(WINDOW_DEFAULT);
         text.check_conditions(source, window)?;
-        text.expr.as_deref().map(check_expr).transpose()?;
         let name = format!("{}{}", text.alert, text.record);
         at_most("name", name.len(), "bytes", 200)?;
-        let mut labels = group.labels.clone();
+        let mut labels = Labels::clone(&inherited.labels);
         labels.extend(text.labels.clone());
         at_most("labels", labels.len(), "entries", LABELS_MAX)?;
         at_most("annotations", text.annotations.len(), "entries", LABELS_MAX)?;
@@ -159,18 +177,16 @@ impl Rule {
                 "the window of {window} is shorter than the interval, so some events are never seen"
             ));
         }
-        let mut templates = |all: &Labels| {
-            let compile = |(name, text): (&String, &String)| {
-                let template = Template::parse(text).unwrap_or_else(|reason| {
-                    warnings.push(format!(
-                        "{name:.100}: is used as plain text, because {reason}"
-                    ));
-                    Template::plain(text)
-                });
-                (label_name(name), template)
-            };
-            Vec::from_iter(all.iter().map(compile))
-        };
+        let plain = labels
+            .iter()
+            .chain(&text.annotations)
+            .filter_map(|(name, text)| {
+                let reason = Template::parse(text).err()?;
+                Some(format!(
+                    "{name:.100}: is used as plain text, because {reason}"
+                ))
+            });
+        warnings.extend(plain.take(WARNINGS_MAX));
         let is_twin = |other: &&RuleText| {
             (&other.alert, &other.record, &other.labels)
                 == (&text.alert, &text.record, &text.labels)
@@ -179,21 +195,19 @@ impl Rule {
         let identity = serde_json::json!([name, labels, twins]).to_string();
         let is_counted = matches!(query.kind()?, QueryKind::Search | QueryKind::Count(_));
         let needs_bound = is_counted && source == Source::Totals && text.below.is_none();
+        let notify = Some(&text.notify).filter(|own| !own.is_empty());
+        let notify = notify.unwrap_or(&group.notify);
+        let notify_bytes = notify
+            .iter()
+            .map(|name| name.len() + size_of_val(name))
+            .sum();
+        let notify_excess = at_most("notify", notify_bytes, "bytes", NOTIFY_BYTES_MAX);
         Ok(Self {
             key: format!("{:016x}", xxhash_rust::xxh3::xxh3_64(identity.as_bytes())),
-            labels: templates(&labels),
-            annotations: templates(&text.annotations),
-            notify: if text.notify.is_empty() {
-                &group.notify
-            } else {
-                &text.notify
-            }
-            .clone(),
-            limit: if group.limit == 0 {
-                ALERTS_MAX
-            } else {
-                group.limit.min(ALERTS_MAX)
-            },
+            group_labels: Arc::clone(&inherited.labels),
+            notify: notify_excess.iter().flat_map(|()| notify.clone()).collect(),
+            excess: inherited.excess.clone().and(notify_excess),
+            limit: group.limit,
             above: text.above.or(needs_bound.then_some(0.0)),
             window_ms: window.0,
             offset_ms: group.query_offset.0,
@@ -205,84 +219,41 @@ impl Rule {
         })
     }
 
+    /// The checks that a stored rule has passed, or that its evaluation repeats.
+    pub(crate) fn check(&self) -> Result<(), Invalid> {
+        self.excess.clone()?;
+        self.text.expr.as_deref().map_or(Ok(()), check_expr)
+    }
+
     /// Whether the results are stored as a metric.
     #[must_use]
     pub fn is_recording(&self) -> bool {
         !self.text.record.is_empty()
     }
 
-    /// The labels under which a recording rule stores a sample.
+    /// Those of its labels that are short and have no template.
     #[must_use]
-    pub fn recorded(&self, sample: &Sample) -> Labels {
-        let mut labels = sample.labels.clone();
-        labels.extend(
-            (self.labels.iter())
-                .map(|(name, text)| (name.clone(), text.render(&sample.labels, sample.value))),
-        );
-        labels.insert(NAME.to_owned(), self.name.clone());
-        labels.retain(|_, value| !value.is_empty());
-        labels
+    pub fn plain_labels(&self) -> Labels {
+        let is_plain = |(_, text): &(_, &String)| {
+            (1..=LABEL_BYTES_MAX).contains(&text.len()) && !text.contains("{{")
+        };
+        let plain = self.labels().filter(is_plain);
+        plain
+            .map(|(name, text)| (label_name(name), text.clone()))
+            .collect()
     }
 
-    /// The samples that meet the condition, by the labels of their alerts. Their notes become the annotations.
-    pub(crate) fn matches(
-        &self,
-        mut samples: Vec<Sample>,
-    ) -> Result<BTreeMap<Labels, Sample>, String> {
-        let (above, below) = (self.above, self.text.below);
-        samples.retain(|Sample { value, .. }| {
-            let is_outside = above.is_some_and(|bound| *value > bound)
-                || below.is_some_and(|bound| *value < bound);
-            is_outside || above.or(below).is_none()
-        });
-        if self.text.absent && !matches!(self.source, Source::Silent(_)) {
-            let events = self.query.search().to_owned();
-            let missing = samples.is_empty().then(|| Sample {
-                events,
-                ..Sample::default()
-            });
-            samples = Vec::from_iter(missing);
-        }
-        let mut found = BTreeMap::new();
-        for mut sample in samples {
-            let own = sample.labels.iter().take(LABELS_MAX);
-            let own = Labels::from_iter(
-                own.map(|(name, value)| (label_name(name), cut(value).to_owned())),
-            );
-            let render = |(name, template): &(String, Template)| {
-                (name.clone(), template.render(&own, sample.value))
-            };
-            let mut labels = own.clone();
-            labels.remove(NAME);
-            labels.extend(self.labels.iter().map(render));
-            labels.insert("alertname".to_owned(), self.name.clone());
-            labels.retain(|_, value| !value.is_empty());
-            sample.notes.extend(self.annotations.iter().map(render));
-            if self.text.expr.is_some() && found.contains_key(&labels) {
-                return Err(
-                    "several series have the same labels after those of the rule are applied"
-                        .to_owned(),
-                );
-            }
-            found.entry(labels).or_insert(sample);
-            if found.len() > self.limit {
-                return Err(format!(
-                    "more than {} alerts, which is the limit",
-                    self.limit
-                ));
-            }
-        }
-        Ok(found)
+    /// The names and templates of its labels, with those of its group.
+    pub fn labels(&self) -> impl Iterator<Item = (&String, &String)> {
+        let is_kept = |(name, _): &(&String, _)| !self.text.labels.contains_key(*name);
+        (self.group_labels.iter().filter(is_kept)).chain(&self.text.labels)
     }
-}
-
-fn cut(text: &str) -> &str {
-    &text[..text.floor_char_boundary(LABEL_BYTES_MAX)]
 }
 
 /// Alertmanager before 0.27 takes only these characters.
-fn label_name(name: &str) -> String {
-    let name = cut(name).replace(|char: char| !char.is_ascii_alphanumeric(), "_");
+pub(crate) fn label_name(name: &str) -> String {
+    let name = &name[..name.floor_char_boundary(LABEL_BYTES_MAX)];
+    let name = name.replace(|char: char| !char.is_ascii_alphanumeric(), "_");
     if name.starts_with(|first: char| !first.is_ascii_digit()) {
         name
     } else {

@@ -1,16 +1,35 @@
-//! The state machine of a rule, which follows Prometheus, and the stored form of a group's state.
+//! The state machine of a rule, which follows Prometheus.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use watershed_panels::{Labels, events_link, is_default};
 
-use crate::rule::{ALERTS_MAX, Rule, Sample};
+use crate::file::Group;
+use crate::matches::{Matches, RuleError};
+use crate::rule::{ALERTS_MAX, Rule};
+use crate::{bytes_of, cut};
 
 /// The `event_name` of transitions. Rules do not see these events.
 pub const EVENT_NAME: &str = "watershed.alert";
-/// The limit for unpacking a state.
-const STATE_BYTES_MAX: usize = 32 << 20;
+/// The metric with a series for each pending and firing alert. Rules see it only in PromQL.
+pub const SERIES_NAME: &str = "ALERTS";
+/// A reason may quote an event.
+const REASON_BYTES_MAX: usize = 512;
+/// The longest time for which a rule that exceeds its limits is left out.
+const PAUSE_MS_MAX: i64 = 300_000;
+
+/// The relation of an alert to a deletion since its last match.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Erased {
+    #[default]
+    No,
+    /// Its events may be gone, so its end stores none of its texts.
+    Perhaps,
+    /// It names a deleted id, so it is also hidden, and ends as soon as it does not match.
+    Surely,
+}
 
 /// The state that an alert or a rule enters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -53,7 +72,7 @@ pub struct Alert {
     pub labels: Labels,
     pub annotations: Labels,
     /// The bits of the value, because JSON has no NaN.
-    value: u64,
+    pub(crate) value: u64,
     /// The search for its events.
     pub events: String,
     /// The start of its first window, and the group's `query_offset`.
@@ -62,8 +81,10 @@ pub struct Alert {
     pub active_ms: i64,
     pub fired_ms: Option<i64>,
     /// Since when the condition has not held, while `keep_firing_for` lasts.
-    missing_ms: Option<i64>,
+    pub(crate) missing_ms: Option<i64>,
     pub resolved_ms: Option<i64>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub erased: Erased,
     /// The last phase that each route has been sent.
     pub(crate) announced: BTreeMap<String, Phase>,
 }
@@ -84,6 +105,17 @@ impl Alert {
             self.events_from_ms,
             at_ms - self.offset_ms,
         )
+    }
+
+    /// Removes the annotations that a rule for errors takes from an exception.
+    pub fn drop_quotes(&mut self) {
+        if self.labels.contains_key("fingerprint") && self.labels.contains_key("change") {
+            (self.annotations).retain(|name, _| !matches!(name.as_str(), "summary" | "services"));
+        }
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        size_of::<Self>() + bytes_of(&self.labels) + bytes_of(&self.annotations) + self.events.len()
     }
 
     /// Pending, firing or resolved.
@@ -108,6 +140,14 @@ pub struct Transition {
     pub reason: String,
 }
 
+impl Transition {
+    /// Whether it ends an alert.
+    #[must_use]
+    pub fn is_end(&self) -> bool {
+        matches!(self.phase, Phase::Inactive | Phase::Resolved)
+    }
+}
+
 /// The state of a rule. It has all that is needed to resolve its alerts after the rule is deleted.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -122,6 +162,12 @@ pub struct RuleState {
     /// The reason why the last evaluation failed.
     #[serde(skip_serializing_if = "is_default")]
     pub error: String,
+    /// The evaluations in a row that have exceeded a limit.
+    #[serde(skip_serializing_if = "is_default")]
+    pub excesses: u32,
+    /// The failure of a template in the last evaluation.
+    #[serde(skip_serializing_if = "is_default")]
+    pub warning: String,
     /// The reason why the next one is being repeated.
     #[serde(skip_serializing_if = "is_default")]
     pub waiting: String,
@@ -145,6 +191,26 @@ impl RuleState {
             done_ms: since_ms,
             ..Self::default()
         }
+    }
+
+    /// The time of the next evaluation. From the second excess in a row on, the distance doubles.
+    #[must_use]
+    pub fn next_ms(&self, group: &Group) -> i64 {
+        let skipped = (1 << self.excesses.saturating_sub(1).min(16)) - 1;
+        group.next_ms(self.done_ms + (skipped * group.interval_ms()).min(PAUSE_MS_MAX))
+    }
+
+    /// Records why the next evaluation is being repeated.
+    pub fn wait(&mut self, reason: String) {
+        self.waiting = reason;
+        cut(&mut self.waiting, REASON_BYTES_MAX);
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        let texts = [&self.error, &self.waiting, &self.warning, &self.name].into_iter();
+        let texts = texts.chain(&self.notify).map(String::len);
+        let alerts = self.alerts.iter().chain(&self.resolved).map(Alert::bytes);
+        size_of::<Self>() + texts.chain(alerts).sum::<usize>()
     }
 
     /// A transition of the rule itself.
@@ -172,19 +238,32 @@ impl RuleState {
         &mut self,
         rule: &Rule,
         at_ms: i64,
-        result: Result<Vec<Sample>, String>,
+        result: Result<Matches, RuleError>,
     ) -> Vec<Transition> {
         let (mut changes, had_failed) = (Vec::new(), !std::mem::take(&mut self.error).is_empty());
         (self.done_ms, self.waiting) = (at_ms, String::new());
-        let mut found = match result.and_then(|samples| rule.matches(samples)) {
-            Ok(found) => found,
-            Err(error) => {
-                changes
-                    .extend((!had_failed).then(|| self.note(Phase::Failed, at_ms, error.clone())));
-                self.error = error;
+        let mut matches = match result {
+            Ok(matches) => matches,
+            Err(RuleError { reason, is_excess }) => {
+                self.error = reason;
+                cut(&mut self.error, REASON_BYTES_MAX);
+                self.excesses = if is_excess {
+                    self.excesses.saturating_add(1)
+                } else {
+                    0
+                };
+                changes.extend(
+                    (!had_failed).then(|| self.note(Phase::Failed, at_ms, self.error.clone())),
+                );
+                let is_erased = |alert: &mut Alert| alert.erased == Erased::Surely;
+                for alert in Vec::from_iter(self.alerts.extract_if(.., is_erased)) {
+                    changes.push(self.end(alert, at_ms));
+                }
                 return changes;
             }
         };
+        (self.excesses, self.warning) = (0, std::mem::take(&mut matches.warning));
+        let mut found = matches.by_labels();
         changes.extend(had_failed.then(|| self.note(Phase::Recovered, at_ms, String::new())));
         let known = std::mem::take(&mut self.alerts).into_iter();
         let mut all = Vec::from_iter(known.map(|alert| (found.remove(&alert.labels), alert)));
@@ -201,7 +280,8 @@ impl RuleState {
         for (sample, mut alert) in all {
             let Some(sample) = sample else {
                 let since_ms = *alert.missing_ms.get_or_insert(at_ms);
-                if alert.fired_ms.is_some() && at_ms - since_ms < rule.text.keep_firing_for.0 {
+                let may_stay = alert.fired_ms.is_some() && alert.erased < Erased::Surely;
+                if may_stay && at_ms - since_ms < rule.text.keep_firing_for.0 {
                     self.alerts.push(alert);
                 } else {
                     changes.push(self.end(alert, at_ms));
@@ -209,6 +289,7 @@ impl RuleState {
                 continue;
             };
             (alert.value, alert.missing_ms) = (sample.value.to_bits(), None);
+            alert.erased = Erased::No;
             (alert.annotations, alert.events) = (sample.notes, sample.events);
             if alert.fired_ms.is_none() && at_ms - alert.active_ms >= rule.text.hold.0 {
                 alert.fired_ms = Some(at_ms);
@@ -221,7 +302,7 @@ impl RuleState {
         changes
     }
 
-    fn end(&mut self, mut alert: Alert, at_ms: i64) -> Transition {
+    pub(crate) fn end(&mut self, mut alert: Alert, at_ms: i64) -> Transition {
         if alert.fired_ms.is_none() {
             return self.change(Phase::Inactive, at_ms, &alert);
         }
@@ -249,37 +330,5 @@ impl RuleState {
         self.resolved.drain(..count);
         let reason = || format!("{count} resolved alerts could not be sent to all destinations");
         (count > 0).then(|| self.note(Phase::Skipped, now_ms, reason()))
-    }
-}
-
-/// The states of a group's rules. It is stored as one object.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct GroupState {
-    /// By key.
-    pub rules: BTreeMap<String, RuleState>,
-    /// Transitions that may not have been stored as events yet.
-    pub outbox: Vec<Transition>,
-}
-
-impl GroupState {
-    /// JSON, compressed with zstd; `None` if it is larger than `bytes_max`.
-    #[must_use]
-    pub fn encode(&self, bytes_max: usize) -> Option<Vec<u8>> {
-        let json = serde_json::to_vec(self)
-            .ok()
-            .filter(|json| json.len() <= STATE_BYTES_MAX)?;
-        (zstd::bulk::compress(&json, 1).ok()).filter(|bytes| bytes.len() <= bytes_max)
-    }
-
-    /// Reads the result of [`Self::encode`]. No bytes are an empty state.
-    ///
-    /// # Errors
-    /// When it is damaged.
-    pub fn decode(bytes: &[u8]) -> std::io::Result<Self> {
-        if bytes.is_empty() {
-            return Ok(Self::default());
-        }
-        Ok(serde_json::from_slice(&zstd::decode_all(bytes)?)?)
     }
 }

@@ -1,9 +1,15 @@
 //! Tests of files, templates, states and notifications. `tests/tests/alerts` compares with promtool.
 
-use watershed_panels::Labels;
+use std::rc::Rc;
 
-use crate::template::Template;
-use crate::{GroupState, Phase, Route, Rule, RuleFile, RuleState, Sample, Silences};
+use watershed_panels::Labels;
+use watershed_schema::DeletedRows;
+
+use crate::template::{Failure, Renderer, Template};
+use crate::{
+    Environment, Erased, Group, GroupState, Matches, Phase, Route, Rule, RuleError, RuleFile,
+    RuleState, Sample, Silences,
+};
 
 const FILE: &str = r#"
 groups:
@@ -29,16 +35,52 @@ groups:
 fn rule(text: &str) -> Result<Rule, String> {
     let file = RuleFile::read(format!("groups: [{{name: g, rules: [{{{text}}}]}}]").as_bytes());
     let file = file.map_err(|mistake| mistake.0)?;
-    Ok(file.groups[0].compile().expect("it was checked").remove(0))
+    let rule = file.groups[0].new_rules().next().expect("a rule");
+    rule.map_err(|mistake| mistake.0)
 }
 
-fn samples(jobs: &[&str]) -> Result<Vec<Sample>, String> {
-    let sample = |job: &&str| Sample {
-        labels: Labels::from([("job".to_owned(), (*job).to_owned())]),
+/// Each query has two series.
+struct Node;
+
+impl Environment for Node {
+    fn external_url(&self) -> &str {
+        "http://node"
+    }
+
+    fn query(&self, _: &str) -> Result<Vec<(Labels, f64)>, String> {
+        Ok(vec![(job("b"), 2.0), (job("a"), 1.0)])
+    }
+
+    fn may_continue(&self) -> bool {
+        true
+    }
+}
+
+fn job(name: &str) -> Labels {
+    Labels::from([("job".to_owned(), name.to_owned())])
+}
+
+fn render(text: &str, labels: &Labels) -> Result<String, Failure> {
+    let template = Template::parse(text).expect(text);
+    Renderer::new(&Node).render(&template, &Rc::new(labels.clone()), 1.5)
+}
+
+fn matches(rule: &Rule, state: &RuleState, jobs: &[impl AsRef<str>]) -> Result<Matches, RuleError> {
+    let sample = |name: &_| Sample {
+        labels: job(AsRef::as_ref(name)),
         value: f64::NAN,
         ..Sample::default()
     };
-    Ok(jobs.iter().map(sample).collect())
+    let is_known = |labels: &Labels| state.alerts.iter().any(|alert| alert.labels == *labels);
+    rule.matches(jobs.iter().map(sample).collect(), is_known, &Node)
+}
+
+/// A group with one rule, after it has matched these jobs.
+fn step(group: &mut GroupState, rule: &Rule, at_ms: i64, jobs: &[impl AsRef<str>]) -> RuleState {
+    let state = group.rules.entry(rule.key.clone());
+    let found = matches(rule, state.or_insert_with(|| RuleState::new(rule, 0)), jobs);
+    group.step(rule, at_ms, found, usize::MAX);
+    group.rules[&rule.key].clone()
 }
 
 #[test]
@@ -106,6 +148,14 @@ fn damaged_files_and_templates_cause_no_panic() {
         "title",
         "`",
         "reReplaceAll \"\" ",
+        "range ",
+        "with ",
+        "$x",
+        " := ",
+        ".",
+        "query \"up\"",
+        "slice ",
+        "1",
     ];
     let (labels, mut accepted) = (
         Labels::from([("a".to_owned(), "é{{ $value }}".to_owned())]),
@@ -113,8 +163,9 @@ fn damaged_files_and_templates_cause_no_panic() {
     );
     for _ in 0..20_000 {
         let text = String::from_iter((0..random.usize(..12)).filter_map(|_| random.choice(words)));
-        if let Ok(template) = Template::parse(&format!("{{{{{text}}}}}")) {
-            assert!(template.render(&labels, 1.5).len() <= 4096);
+        let text = format!("{{{{{text}}}}}");
+        if Template::parse(&text).is_ok() {
+            assert!(render(&text, &labels).unwrap_or_default().len() <= 4096);
             accepted += 1;
         }
     }
@@ -136,28 +187,47 @@ fn with_names_a_label_and_skips_an_empty_one() {
     let text =
         "a {{- with $labels.b }} on {{ . }}{{ end }}{{ with $labels.c }} in {{ . }}{{ end }}";
     let labels = Labels::from([("b".to_owned(), "x".to_owned())]);
-    assert_eq!(
-        Template::parse(text).unwrap().render(&labels, 1.0),
-        "a on x"
-    );
-    assert!(Template::parse("{{ . }}").is_err());
+    assert_eq!(render(text, &labels).unwrap(), "a on x");
 }
 
 #[test]
 fn label_is_never_read_as_a_template_and_unknown_syntax_is_reported() {
-    let labels = Labels::from([("a".to_owned(), "{{ $value }}".to_owned())]);
     assert_eq!(
-        Template::parse("{{ $labels.a }}")
-            .unwrap()
-            .render(&labels, 1.0),
+        render("{{ $labels.job }}", &job("{{ $value }}")).unwrap(),
         "{{ $value }}"
     );
-    let rule =
-        rule(r#"alert: A, expr: up, annotations: {a: '{{ with query "up" }}x{{ end }}'}"#).unwrap();
+    let rule = rule(r#"alert: A, expr: up, annotations: {a: '{{ template "x" }}', b: '{{ $x }}'}"#)
+        .unwrap();
     assert_eq!(
         rule.warnings,
-        ["a: is used as plain text, because \"query\" is not supported"]
+        [
+            "a: is used as plain text, because \"template\" is not supported",
+            "b: is used as plain text, because the variable $x is not declared"
+        ]
     );
+}
+
+#[test]
+fn templates_end_within_their_steps() {
+    let x = "x".repeat(64);
+    let quadratic =
+        format!(r#"{{{{ reReplaceAll `.*[^x]|x` "x" (reReplaceAll `` "{x}" "{x}") }}}}"#);
+    let doubling = format!("{{{{ $x := 1 }}}}{}", "{{ $x = print $x $x }}".repeat(100));
+    let inner = "{{ $x := 1 }}".repeat(50);
+    let loops = "{{ range $labels }}".repeat(7) + &inner + &"{{ end }}".repeat(7);
+    let labels = Labels::from_iter((0..60).map(|at| (at.to_string(), String::new())));
+    for text in [&quadratic, &doubling, &loops] {
+        assert_eq!(render(text, &labels), Err(Failure::TooLong), "{text}");
+    }
+    // Only a template that is too much without any label is the rule's own fault.
+    let with = |text: &str| {
+        let rule = rule(&format!("alert: A, sql: x, annotations: {{a: '{text}'}}")).unwrap();
+        step(&mut GroupState::default(), &rule, 1, &["x".repeat(500)])
+    };
+    assert_eq!(with(&quadratic).excesses, 1);
+    let state = with(r#"{{ reReplaceAll "x" "y" (print $labels $labels $labels $labels) }}"#);
+    assert!(state.alerts[0].annotations["a"].starts_with("<error expanding template"));
+    assert!(state.error.is_empty() && state.warning.contains("steps"));
 }
 
 #[test]
@@ -170,9 +240,12 @@ fn state_that_is_stored_after_each_step_has_the_same_transitions() {
     for second in 1..500 {
         let jobs = Vec::from_iter(["a", "b"].into_iter().filter(|_| random.bool()));
         let result = if random.u8(..20) == 0 {
-            Err("broken".to_owned())
+            Err(RuleError {
+                reason: "broken".to_owned(),
+                is_excess: false,
+            })
         } else {
-            samples(&jobs)
+            matches(&rule, &kept, &jobs)
         };
         let changes = kept.step(&rule, second * 1000, result.clone());
         assert_eq!(
@@ -183,7 +256,7 @@ fn state_that_is_stored_after_each_step_has_the_same_transitions() {
                 .step(&rule, second * 1000, result),
             changes
         );
-        stored = GroupState::decode(&stored.encode(1 << 20).unwrap()).unwrap();
+        stored = GroupState::decode(&stored.encode(0)).unwrap();
         phases.extend(changes.iter().map(|change| change.phase));
     }
     assert_eq!(phases.len(), 6);
@@ -198,11 +271,11 @@ fn notifications_are_grouped_repeated_silenced_and_resolved() {
     };
     let silence = br#"{"matchers": "{job=~\"b|c\"}", "starts_at_ms": 200, "ends_at_ms": 400}"#;
     let (silences, mut state) = (
-        Silences::from_iter([&silence[..]]),
+        Silences::read([&silence[..]].into_iter(), 0),
         RuleState::new(&rule, 0),
     );
     let mut send = |now, jobs: &[&str]| {
-        state.step(&rule, now, samples(jobs));
+        state.step(&rule, now, matches(&rule, &state, jobs));
         let due = state.due(&route, &silences, now);
         assert_eq!(
             due,
@@ -226,19 +299,102 @@ fn notifications_are_grouped_repeated_silenced_and_resolved() {
 }
 
 #[test]
-fn too_many_alerts_fail_the_rule_and_keep_its_alerts() {
-    let rule = rule("alert: A, sql: x").unwrap();
-    let mut state = RuleState::new(&rule, 0);
-    state.step(&rule, 1, samples(&["a", "a"]));
-    let jobs = Vec::from_iter((0..1001).map(|job| job.to_string()));
-    let changes = state.step(
+fn alerts_that_do_not_fit_become_one_and_displace_none() {
+    let (rule, mut random) = (
+        rule("alert: A, sql: x").unwrap(),
+        fastrand::Rng::with_seed(3),
+    );
+    for (count, length) in [(1_500, 10), (900, 2_000)] {
+        let mut group = GroupState::default();
+        step(&mut group, &rule, 1, &["zz-known"]);
+        let mut jobs = Vec::from_iter(
+            (0..count).map(|_| String::from_iter((0..length).map(|_| random.alphanumeric()))),
+        );
+        jobs.push("zz-known".to_owned());
+        for at_ms in 2..12 {
+            group.outbox.clear();
+            let state = step(&mut group, &rule, at_ms, &jobs);
+            let (overflow, own): (Vec<_>, Vec<_>) =
+                (state.alerts.iter()).partition(|alert| alert.labels.contains_key("overflow"));
+            assert_eq!(overflow[0].value() + own.len() as f64, jobs.len() as f64);
+            assert_eq!((&*own[0].labels["job"], &*state.error), ("zz-known", ""));
+            assert!(own.len() <= 1_000 && group.clone().encode(0).len() <= 160 << 10);
+        }
+        jobs.push("payments".to_owned());
+        let state = step(&mut group, &rule, 12, &jobs);
+        let has_payments =
+            (state.alerts.iter()).any(|alert| alert.labels.values().any(|it| it == "payments"));
+        assert_eq!(has_payments, length > 200);
+    }
+}
+
+#[test]
+fn state_that_is_too_large_gives_up_texts_before_alerts() {
+    let (rule, mut group) = (rule("alert: A, sql: x").unwrap(), GroupState::default());
+    step(
+        &mut group,
         &rule,
-        2,
-        samples(&Vec::from_iter(jobs.iter().map(String::as_str))),
+        1,
+        &Vec::from_iter((0..500).map(|job| job.to_string())),
     );
+    let mut random = fastrand::Rng::with_seed(4);
+    for alert in &mut group.rules.get_mut(&rule.key).unwrap().alerts {
+        let text = String::from_iter((0..4_000).map(|_| random.alphanumeric()));
+        alert.annotations.insert("a".to_owned(), text);
+    }
+    assert!(group.encode(2).len() <= 256 << 10);
+    assert_eq!(group.rules[&rule.key].alerts.len(), 500);
+    group.shrink(2, 10_000);
     assert_eq!(
-        changes[0].reason,
-        "more than 1000 alerts, which is the limit"
+        (group.outbox.len(), group.outbox[0].phase),
+        (1, Phase::Skipped)
     );
-    assert_eq!(state.alerts.len(), 1);
+}
+
+#[test]
+fn rule_that_keeps_exceeding_a_limit_is_tried_less_often() {
+    let (rule, group) = (rule("alert: A, sql: x").unwrap(), Group::default());
+    let (mut state, mut pauses) = (RuleState::new(&rule, 0), Vec::new());
+    for is_excess in [true, true, true, true, true, false] {
+        let (at_ms, reason) = (state.next_ms(&group), "no".to_owned());
+        state.step(&rule, at_ms, Err(RuleError { reason, is_excess }));
+        pauses.push((state.next_ms(&group) - at_ms) / 60_000);
+    }
+    assert_eq!(pauses, [1, 2, 4, 6, 6, 1]);
+}
+
+#[test]
+fn deletion_ends_only_the_alerts_that_no_longer_match() {
+    let rule = rule("alert: A, sql: x, keep_firing_for: 1h").unwrap();
+    let mut group = GroupState::default();
+    step(&mut group, &rule, 1, &["1", "ann", "bob"]);
+    group.erase(&DeletedRows::Actors(["1", "ann"].map(str::to_owned).into()));
+    assert_eq!(group.outbox.len(), 1);
+    let state = step(&mut group, &rule, 2, &["1"]);
+    let seen = state.alerts.iter().chain(&state.resolved);
+    assert_eq!(
+        Vec::from_iter(seen.map(|one| (&*one.labels["job"], one.phase(), one.erased))),
+        [
+            ("1", Phase::Firing, Erased::No),
+            ("bob", Phase::Firing, Erased::Perhaps),
+            ("ann", Phase::Resolved, Erased::Surely)
+        ]
+    );
+}
+
+#[test]
+fn stored_group_beyond_a_new_limit_loads_with_failing_rules() {
+    let file = serde_json::json!({ "name": "g", "labels": { "a": "x".repeat(20_000) }, "rules": [{ "alert": "A", "expr": "up" }] });
+    let group: Group = serde_json::from_value(file).unwrap();
+    let refusal = group.new_rules().next().unwrap().unwrap_err();
+    assert!(refusal.0.contains("labels of the group: has"), "{refusal}");
+    assert!(
+        group
+            .stored_rules()
+            .next()
+            .unwrap()
+            .unwrap()
+            .excess
+            .is_err()
+    );
 }

@@ -9,6 +9,8 @@ mod message;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+use tokio::time::Instant;
 use url::Url;
 use watershed_alerts::{Notification, Route};
 
@@ -17,6 +19,8 @@ use message::Message;
 
 /// The time for one attempt.
 const DEADLINE: Duration = Duration::from_secs(10);
+/// The longest `Retry-After` that is obeyed.
+const PAUSE_MAX: Duration = Duration::from_secs(3_600);
 /// Alertmanager resolves an alert that it does not get again.
 const ALERTMANAGER_REPEAT_MS: i64 = 60_000;
 
@@ -61,9 +65,35 @@ impl Destination {
     }
 }
 
+/// The result of an attempt. Its reasons are in a form that a tenant may see.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    Sent,
+    /// Some recipients have it, and the others will not take it.
+    SentInPart(String),
+    /// With the time before which the destination wants no further attempt.
+    Failed(String, Duration),
+}
+
+impl From<String> for Outcome {
+    fn from(reason: String) -> Self {
+        Self::Failed(reason, Duration::ZERO)
+    }
+}
+
+/// The pace of one destination, for all rules.
+#[derive(Default)]
+struct Pace {
+    /// Chats take one message at a time, so that a refusal holds back those behind it.
+    turn: tokio::sync::Mutex<()>,
+    /// The end of its last `Retry-After`, and the reason.
+    paused: Mutex<Option<(Instant, String)>>,
+}
+
 /// The destinations of a node.
 pub struct Notifier {
     destinations: BTreeMap<String, Destination>,
+    paces: BTreeMap<String, Pace>,
     mailer: Option<Mailer>,
     /// The address of the HTTP port for people, without a final slash.
     external_url: String,
@@ -79,12 +109,22 @@ impl Notifier {
         mailer: Option<Mailer>,
         external_url: &str,
     ) -> Self {
+        let paces = destinations
+            .keys()
+            .map(|name| (name.clone(), Pace::default()));
         Self {
+            paces: paces.collect(),
             destinations,
             mailer,
             external_url: external_url.trim_end_matches('/').to_owned(),
             http: tokio::sync::OnceCell::new(),
         }
+    }
+
+    /// The address of the HTTP port for people, without a final slash.
+    #[must_use]
+    pub fn external_url(&self) -> &str {
+        &self.external_url
     }
 
     fn of<'a>(&'a self, tenant: &'a str) -> impl Iterator<Item = (&'a String, &'a Destination)> {
@@ -112,18 +152,27 @@ impl Notifier {
         used.map(route).collect()
     }
 
-    /// Makes one attempt.
-    ///
-    /// # Errors
-    /// The reason, in a form that a tenant may see.
+    /// Makes one attempt, unless the destination has asked for a pause.
     pub async fn send(
         &self,
         route: &str,
         tenant: &str,
         notification: &Notification,
         now_ms: i64,
-    ) -> Result<(), String> {
-        let destination = self.destinations.get(route).ok_or("it does not exist")?;
+    ) -> Outcome {
+        let Some((destination, pace)) = self.destinations.get(route).zip(self.paces.get(route))
+        else {
+            return "it does not exist".to_owned().into();
+        };
+        let _turn = match destination.target {
+            Target::Slack(_) => Some(pace.turn.lock().await),
+            _ => None,
+        };
+        if let Some((end, reason)) = &*pace.paused.lock()
+            && *end > Instant::now()
+        {
+            return Outcome::Failed(reason.clone(), *end - Instant::now());
+        }
         let message = Message {
             notification,
             route,
@@ -144,46 +193,64 @@ impl Notifier {
                 (Target::Webhook(url), _) => (url.clone(), message.for_webhook()),
                 (Target::Slack(url), _) => (url.clone(), message.for_slack()),
                 (Target::Email(to), Some(mailer)) => return mailer.send(to, &message).await,
-                (Target::Email(_), None) => return Err("no mail server is set".to_owned()),
+                (Target::Email(_), None) => return "no mail server is set".to_owned().into(),
             };
             self.post(url, &destination.token, &message.id(), &body)
                 .await
         };
         let timed = tokio::time::timeout(DEADLINE, Box::pin(attempt)).await;
-        timed.unwrap_or_else(|_late| Err(format!("no response within {} s", DEADLINE.as_secs())))
+        let late = |_late| format!("no response within {} s", DEADLINE.as_secs()).into();
+        let outcome = timed.unwrap_or_else(late);
+        if let Outcome::Failed(reason, pause) = &outcome
+            && !pause.is_zero()
+        {
+            *pace.paused.lock() = Some((Instant::now() + *pause, reason.clone()));
+        }
+        outcome
     }
 
-    async fn post(
-        &self,
-        url: Url,
-        token: &str,
-        id: &str,
-        body: &serde_json::Value,
-    ) -> Result<(), String> {
+    async fn post(&self, url: Url, token: &str, id: &str, body: &serde_json::Value) -> Outcome {
         let client = async || {
             reqwest::Client::builder()
                 .redirect(reqwest::redirect::Policy::none())
                 .build()
         };
-        let client = self
-            .http
-            .get_or_try_init(client)
-            .await
-            .map_err(|error| error.to_string())?;
+        let client = match self.http.get_or_try_init(client).await {
+            Ok(client) => client,
+            Err(error) => return error.to_string().into(),
+        };
         let mut request = client.post(url).header("idempotency-key", id).json(body);
         if !token.is_empty() {
             request = request.bearer_auth(token);
         }
-        match request.send().await.map(|response| response.status()) {
-            Ok(status) if status.is_success() => Ok(()),
-            Ok(status) if status.is_redirection() => {
-                Err(format!("status {status}, and redirects are not followed"))
-            }
-            Ok(status) => Err(format!("status {status}")),
+        let response = match request.send().await {
+            Ok(response) => response,
             Err(error) if error.is_connect() => {
-                Err("cannot connect, or the certificate is not trusted".to_owned())
+                return "cannot connect, or the certificate is not trusted"
+                    .to_owned()
+                    .into();
             }
-            Err(_) => Err("the connection broke".to_owned()),
+            Err(_) => return "the connection broke".to_owned().into(),
+        };
+        match response.status() {
+            status if status.is_success() => Outcome::Sent,
+            status if status.is_redirection() => {
+                format!("status {status}, and redirects are not followed").into()
+            }
+            status => {
+                let pause = retry_after(&response).unwrap_or_default();
+                Outcome::Failed(format!("status {status}"), pause.min(PAUSE_MAX))
+            }
         }
     }
+}
+
+/// The header has seconds or a date.
+fn retry_after(response: &reqwest::Response) -> Option<Duration> {
+    let text = response.headers().get("retry-after")?.to_str().ok()?;
+    if let Ok(seconds) = text.trim().parse() {
+        return Duration::try_from_secs_f64(seconds).ok();
+    }
+    let end = chrono::DateTime::parse_from_rfc2822(text).ok()?;
+    (end.to_utc() - chrono::Utc::now()).to_std().ok()
 }

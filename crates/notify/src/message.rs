@@ -8,9 +8,15 @@ use xxhash_rust::xxh3::xxh3_64;
 
 /// A rule cannot set this label, so routes in Alertmanager can rely on it.
 const TENANT_LABEL: &str = "watershed_tenant";
+/// Discord takes Slack's format, with up to 2 000 characters. The parts of one alert always fit.
+const SLACK_BYTES_MAX: usize = 2_000;
 const SLACK_ALERTS_MAX: usize = 10;
-const SLACK_TEXT_BYTES_MAX: usize = 600;
+const SLACK_TEXT_BYTES_MAX: usize = 500;
+const SLACK_LINK_BYTES_MAX: usize = 700;
+const MAIL_BYTES_MAX: usize = 1 << 20;
 const MAIL_ALERTS_MAX: usize = 100;
+/// Enough for "and 1000000 more" and the breaks between paragraphs.
+const REST_BYTES: usize = 40;
 
 pub(crate) struct Message<'a> {
     pub(crate) notification: &'a Notification,
@@ -31,13 +37,20 @@ fn one_line(text: &str) -> String {
 
 /// Within backticks, Slack and its imitations read no markup but angle brackets.
 fn code(text: &str) -> String {
-    let text = one_line(&text[..text.floor_char_boundary(SLACK_TEXT_BYTES_MAX)]).replace('`', "'");
-    format!(
-        "`{}`",
-        text.replace('&', "&amp;")
-            .replace('<', "&lt;")
-            .replace('>', "&gt;")
-    )
+    let mut out = String::new();
+    for char in one_line(text).chars() {
+        if out.len() >= SLACK_TEXT_BYTES_MAX {
+            break;
+        }
+        match char {
+            '`' => out.push('\''),
+            '&' => out.push_str("&amp;"),
+            '<' => out.push_str("&lt;"),
+            '>' => out.push_str("&gt;"),
+            _ => out.push(char),
+        }
+    }
+    format!("`{out}`")
 }
 
 fn pairs(labels: &Labels) -> impl Iterator<Item = String> {
@@ -132,40 +145,62 @@ impl Message<'_> {
         ))
     }
 
-    /// A paragraph for each of the newest alerts, and the number of the others.
-    fn paragraphs(&self, count_max: usize, write: impl Fn(&Alert) -> String) -> Vec<String> {
+    /// A paragraph for each of the newest alerts that fit, and the number of the others.
+    fn paragraphs(
+        &self,
+        count_max: usize,
+        bytes_max: usize,
+        write: impl Fn(&Alert) -> String,
+    ) -> Vec<String> {
         let mut alerts = Vec::from_iter(&self.notification.alerts);
         alerts.sort_by_key(|alert| std::cmp::Reverse(alert.resolved_ms.or(alert.fired_ms)));
-        let more = alerts.len().checked_sub(count_max).filter(|more| *more > 0);
-        let shown = alerts.into_iter().take(count_max).map(write);
+        let (count, mut bytes) = (alerts.len(), REST_BYTES);
+        let fits = |paragraph: &String| {
+            bytes += paragraph.len();
+            bytes <= bytes_max
+        };
+        let mut shown = Vec::from_iter(
+            alerts
+                .into_iter()
+                .take(count_max)
+                .map(write)
+                .take_while(fits),
+        );
+        shown.extend((shown.len() < count).then(|| format!("and {} more", count - shown.len())));
         shown
-            .chain(more.map(|more| format!("and {more} more")))
-            .collect()
     }
 
     pub(crate) fn for_slack(&self) -> Value {
-        let paragraphs = self.paragraphs(SLACK_ALERTS_MAX, |alert| {
+        let subject = code(&self.subject());
+        let bytes_max = SLACK_BYTES_MAX - subject.len();
+        let paragraphs = self.paragraphs(SLACK_ALERTS_MAX, bytes_max, |alert| {
+            let mut link = self.link(alert).replace('&', "&amp;");
+            if link.len() > SLACK_LINK_BYTES_MAX {
+                link = format!(
+                    "{}/console/alerts?tenant={}",
+                    self.external_url, self.tenant
+                );
+            }
+            let mut paragraph = format!("*{}* <{link}|Events>", alert.phase().as_str());
             let labels = Vec::from_iter(pairs(&alert.labels)).join(", ");
             let texts = [labels]
                 .into_iter()
                 .chain(pairs(&alert.annotations).take(3));
-            let texts = Vec::from_iter(
-                texts
-                    .filter(|text| !text.is_empty())
-                    .map(|text| code(&text)),
-            );
-            let link = self.link(alert).replace('&', "&amp;");
-            format!(
-                "*{}* <{link}|Events>\n{}",
-                alert.phase().as_str(),
-                texts.join("\n")
-            )
+            for text in texts
+                .filter(|text| !text.is_empty())
+                .map(|text| code(&text))
+            {
+                if paragraph.len() + text.len() + REST_BYTES < bytes_max {
+                    paragraph.extend(["\n", &text]);
+                }
+            }
+            paragraph
         });
-        json!({ "text": format!("{}\n{}", code(&self.subject()), paragraphs.join("\n")), "unfurl_links": false })
+        json!({ "text": format!("{subject}\n{}", paragraphs.join("\n")), "unfurl_links": false })
     }
 
     pub(crate) fn plain_text(&self) -> String {
-        let paragraphs = self.paragraphs(MAIL_ALERTS_MAX, |alert| {
+        let paragraphs = self.paragraphs(MAIL_ALERTS_MAX, MAIL_BYTES_MAX, |alert| {
             let since = rfc3339(alert.resolved_ms.or(alert.fired_ms).unwrap_or_default());
             let lines = pairs(&alert.annotations).chain(pairs(&alert.labels));
             let lines = String::from_iter(lines.map(|line| format!("  {}\r\n", one_line(&line))));
