@@ -13,6 +13,7 @@ import json
 import ssl
 import sys
 import threading
+import time
 
 from aiosmtpd.smtp import SMTP, AuthResult
 
@@ -34,11 +35,16 @@ class Webhook(http.server.BaseHTTPRequestHandler):
         name = self.path.split("/")[1]
         attempts[name] += 1
         status = {"moved": 307, "broken": 500, "flaky": 503 if attempts[name] < 3 else 200}.get(name, 200)
-        report(to=name, headers={key.lower(): value for key, value in self.headers.items()}, body=json.loads(body))
+        if name == "limited" and attempts[name] == 1:
+            status = 429
+        headers = {key.lower(): value for key, value in self.headers.items()}
+        report(to=name, headers=headers, body=json.loads(body), seconds=time.monotonic())
         if name == "silent":
             threading.Event().wait()
         self.send_response(status)
         self.send_header("location", "/elsewhere")
+        if status == 429:
+            self.send_header("retry-after", "4")
         self.end_headers()
         # Some servers repeat the request, with its secrets, in an error.
         if status != 200:
@@ -50,10 +56,20 @@ class Webhook(http.server.BaseHTTPRequestHandler):
 
 
 class Mailbox:
+    async def handle_RCPT(self, server, session, envelope, address, options):
+        attempts[address] += 1
+        if address.startswith("gone@"):
+            return "550 No such mailbox"
+        if address.startswith("greylisted@") and attempts[address] < 3:
+            return "451 Try again later"
+        envelope.rcpt_tos.append(address)
+        return "250 OK"
+
     async def handle_DATA(self, server, session, envelope):
         message = email.message_from_bytes(envelope.content, policy=email.policy.default)
         report(
             to="mail",
+            greeting=session.host_name,
             sender=envelope.mail_from,
             recipients=envelope.rcpt_tos,
             headers={key.lower(): str(value) for key, value in message.items()},

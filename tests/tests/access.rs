@@ -10,5 +10,6 @@ mod iceberg;
 mod keys;
 mod matrix;
 mod modes;
+mod scopes;
 mod streams;
 mod tls;

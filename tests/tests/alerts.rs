@@ -3,8 +3,10 @@
 #![allow(clippy::unwrap_used, reason = "tests")]
 
 mod destinations;
+mod erasure;
 mod evaluation;
 mod formats;
+mod limits;
 mod long;
 mod management;
 mod node;

@@ -6,7 +6,9 @@ mod admission;
 mod bodies;
 mod browsers;
 mod connections;
+mod long;
 mod messages;
+mod requests;
 mod streams;
 
 use std::process::Command;

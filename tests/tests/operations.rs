@@ -13,3 +13,4 @@ mod quorum;
 mod removal;
 mod rolling;
 mod starts;
+mod supervision;

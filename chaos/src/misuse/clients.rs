@@ -58,6 +58,7 @@ enum Action {
     Mcp,
     Jaeger,
     UnreadFlight,
+    PanelsAndRules,
 }
 
 const ACTIONS: &[Action] = &[
@@ -78,6 +79,8 @@ const ACTIONS: &[Action] = &[
     Action::UnreadFlight,
     Action::Postgres,
     Action::Postgres,
+    Action::PanelsAndRules,
+    Action::PanelsAndRules,
 ];
 
 fn large_trace() -> String {
@@ -143,6 +146,10 @@ async fn act(action: Action, target: &Target, mut random: Rng) -> anyhow::Result
         Action::UnreadSql => {
             let body = serde_json::json!({ "sql": grammar::statement(&mut random) }).to_string();
             many(count, (post_head("/v1/sql", body.len()) + &body).as_bytes()).await
+        }
+        Action::PanelsAndRules => {
+            let (path, body) = readers::panel_or_rule(&mut random);
+            many(count, (post_head(path, body.len()) + &body).as_bytes()).await
         }
         Action::Postgres => {
             let clients = (0..count).map(|_| postgres::misbehave(&target.postgres, random.fork()));

@@ -1,4 +1,4 @@
-//! Expensive and malformed requests over MCP, Jaeger's API and Flight SQL.
+//! Expensive and malformed requests over MCP, Jaeger's API and Flight SQL, and as panels and rules.
 
 use arrow_flight::flight_service_client::FlightServiceClient;
 use arrow_flight::sql::{CommandStatementQuery, ProstMessageExt as _};
@@ -51,6 +51,33 @@ pub(super) fn mcp(random: &mut Rng, trace: &str) -> String {
          Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
         body.len()
     )
+}
+
+/// The path and the body of a request that runs a panel, or that tests or stores a rule.
+pub(super) fn panel_or_rule(random: &mut Rng) -> (&'static str, String) {
+    let columns = String::from_iter((0..400).map(|at| format!(", 1 c{at}")));
+    let sql = match random.u8(..4) {
+        0 => "SELECT * FROM events".to_owned(),
+        1 => format!("SELECT repeat('x', 8000000) l{columns}"),
+        2 => "SELECT unnest(range(900)) AS n, 1 AS value".to_owned(),
+        _ => grammar::statement(random),
+    };
+    let (panel, x) = (
+        json!({ "query": { "sql": sql } }),
+        "x".repeat(random.usize(..70)),
+    );
+    let text = format!(r#"{{{{ reReplaceAll `.*[^x]|x` "x" (reReplaceAll `` "{x}" "{x}") }}}}"#);
+    let rule = json!({ "alert": "A", "panel": panel, "annotations": { "a": text.repeat(20) } });
+    let group = json!({ "name": random.u8(..4).to_string(), "interval": "2s", "rules": [rule] });
+    let file = json!({ "groups": [group] }).to_string();
+    match random.u8(..3) {
+        0 => ("/v1/rules", file),
+        1 => ("/v1/rules/test", file),
+        _ => (
+            "/v1/panels",
+            json!({ "panels": vec![panel; 8] }).to_string(),
+        ),
+    }
 }
 
 /// An HTTP request for many spans.

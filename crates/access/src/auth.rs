@@ -9,6 +9,7 @@ use tokio_util::task::AbortOnDropHandle;
 use watershed_actors::Node;
 use watershed_cluster::Key;
 use watershed_schema::TenantId;
+use watershed_supervision::restarted;
 
 use crate::audit::Audit;
 use crate::caller::Caller;
@@ -52,10 +53,10 @@ impl Auth {
             let (keyring, audit, node) = (Arc::clone(&keyring), Arc::clone(&audit), node.clone());
             async move {
                 tokio::join!(
-                    keyring.confirm_on_demand(),
-                    keyring.report_usage(&node),
-                    audit.run(),
-                    mark_first_key(&keyring, marker),
+                    restarted("key-confirmation", || keyring.confirm_on_demand()),
+                    restarted("key-usage", || keyring.report_usage(&node)),
+                    restarted("audit", || audit.run()),
+                    restarted("key-marker", || mark_first_key(&keyring, marker.clone())),
                 );
             }
         });

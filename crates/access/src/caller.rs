@@ -115,6 +115,18 @@ impl Caller {
         self.key.is_some()
     }
 
+    /// Whether the caller showed a key that web pages have.
+    #[must_use]
+    pub fn is_public(&self) -> bool {
+        (self.key.as_ref()).is_some_and(|key| !key.record.origins.is_empty())
+    }
+
+    /// Whether the caller is the node itself.
+    #[must_use]
+    pub fn is_internal(&self) -> bool {
+        self.is_internal
+    }
+
     /// Whether the caller was let in only because the cluster has no key yet.
     #[must_use]
     pub fn is_before_first_key(&self) -> bool {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use watershed_actors::{AppendError, Busy};
 use watershed_memory::Exhausted;
+use watershed_memory::request::Exceeded;
 
 use crate::denial::Denial;
 
@@ -129,6 +130,16 @@ impl From<Exhausted> for Refusal {
         Self::Overloaded {
             reason,
             retry_after: exhausted.retry_after,
+        }
+    }
+}
+
+impl From<Exceeded> for Refusal {
+    fn from(exceeded: Exceeded) -> Self {
+        match exceeded {
+            Exceeded::Deadline(_) | Exceeded::Cancelled => Self::Deadline(exceeded.to_string()),
+            Exceeded::Memory(_) => Self::Precondition(exceeded.to_string()),
+            Exceeded::Budget(exhausted) => exhausted.into(),
         }
     }
 }

@@ -5,6 +5,7 @@
 //! shard's leader stages, or the committer does so for it ([`flush`]).
 //! The control group's leader is the only committer, and its term is the epoch.
 
+mod alert_states;
 mod check;
 mod commit;
 mod committer;
@@ -32,6 +33,7 @@ use watershed_cluster::OBJECTS_REVISION;
 use watershed_lake::Lake;
 use watershed_schema::proto::{PeerDeleteFilter, Purged, Replayed, UpkeepStep};
 use watershed_schema::{Epoch, Seq, ShardId};
+use watershed_supervision::restarted;
 
 use crate::control::ControlHandle;
 use crate::shard::ShardHandle;
@@ -146,6 +148,7 @@ impl Actor for ArchiverActor {
         message: ArchiverMessage,
         archiver: &mut Archiver,
     ) -> Result<(), ActorProcessingErr> {
+        watershed_supervision::inject("archiver");
         match message {
             ArchiverMessage::Tick => archiver.tick().await,
             ArchiverMessage::Flush(reply) => {
@@ -403,19 +406,21 @@ impl ArchiverHandle {
             .await
             .map_err(StartError::storage)?;
         let mut tasks = JoinSet::new();
-        tasks.spawn(check.clone().trim(settings.hot_retention));
-        tasks.spawn(check.clone().watch(settings.maintenance.expiry_interval));
-        tasks.spawn(check.clone().audit());
+        let (age, every) = (settings.hot_retention, settings.maintenance.expiry_interval);
+        let [trim, watch, audit] = [(); 3].map(|()| check.clone());
+        tasks.spawn(restarted("trimming", move || trim.clone().trim(age)));
+        tasks.spawn(restarted("table-check", move || watch.clone().watch(every)));
+        tasks.spawn(restarted("file-check", move || audit.clone().audit()));
         let (actor, _joined) =
             ArchiverActor::spawn_linked(None, ArchiverActor, archiver, supervisor.clone()).await?;
-        let scheduler = Scheduler::new(
+        let scheduler = Scheduler::starter(
             &check,
             &control,
             &actor,
             &maintenance,
             &settings.maintenance,
         );
-        tasks.spawn(scheduler.run());
+        tasks.spawn(restarted("maintenance", move || scheduler().run()));
         Ok(Self {
             actor,
             maintenance,

@@ -171,6 +171,7 @@ impl Controller {
 }
 
 impl Tick for Controller {
+    const NAME: &str = "controller";
     const EVERY: Duration = Duration::from_millis(500);
 
     async fn tick(&mut self) -> Result<(), ActorProcessingErr> {

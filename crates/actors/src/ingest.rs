@@ -24,6 +24,17 @@ pub struct Ingested<T> {
     pub error: Option<AppendError>,
 }
 
+/// The reason why a request was not decoded.
+#[derive(Debug, thiserror::Error)]
+pub enum IngestError {
+    /// The node stops.
+    #[error("the node is shutting down")]
+    Stopping,
+    /// The decoder panicked, and would on any other node.
+    #[error("the request could not be decoded; the node's log has the cause")]
+    Panicked,
+}
+
 type Work = Box<dyn FnOnce(Arc<Shards>) + Send>;
 
 pub(crate) struct Job(Work);
@@ -87,15 +98,17 @@ impl Ingest {
         })
     }
 
-    /// Decodes on an ingest actor, then appends; `None` when the node stops.
+    /// Decodes on an ingest actor, then appends.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         decode: impl FnOnce() -> (T, Vec<EventBatch>) + Send + 'static,
         permit: Permit,
-    ) -> Option<Ingested<T>> {
+    ) -> Result<Ingested<T>, IngestError> {
         let (sender, received) = oneshot::channel();
         let work: Work = Box::new(move |shards| {
-            let (output, batches) = decode();
+            let Ok((output, batches)) = watershed_supervision::isolate("decoder", decode) else {
+                return drop(sender.send(Err(IngestError::Panicked)));
+            };
             tokio::spawn(async move {
                 let (permit, mut appended, mut error) =
                     (Arc::new(permit), Appended::default(), None);
@@ -112,16 +125,17 @@ impl Ingest {
                     }
                 }
                 drop(permit);
-                drop(sender.send(Ingested {
+                drop(sender.send(Ok(Ingested {
                     output,
                     appended,
                     error,
-                }));
+                })));
             });
         });
         let turn = self.next.fetch_add(1, Ordering::Relaxed) % self.actors.len();
-        self.actors[turn].cast(Job(work)).ok()?;
-        received.await.ok()
+        // A job that cannot be sent is dropped with its sender.
+        drop(self.actors[turn].cast(Job(work)));
+        received.await.unwrap_or(Err(IngestError::Stopping))
     }
 
     pub(crate) async fn stop(&self) {

@@ -51,7 +51,7 @@ pub use clock::now_us;
 pub use error::{GatewayError, OperatorError, StartError};
 pub use gateway::Gateway;
 pub use health::{GroupHealth, Health, ReplicaHealth};
-pub use ingest::Ingested;
+pub use ingest::{IngestError, Ingested};
 pub use key_log::KeyLog;
 pub use node::{Membership, Node};
 pub use objects::{ObjectError, ObjectKey, ObjectLog};

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ractor::{Actor as _, ActorRef};
-use tokio::sync::watch;
 use watershed_cluster::{ControlView, Pulse, Ring};
 use watershed_lake::Lake;
 use watershed_schema::proto::control_command::Command;
@@ -17,7 +16,7 @@ use crate::archive::ArchiverHandle;
 use crate::control::ControlHandle;
 use crate::control_log::ControlLog;
 use crate::controller::Controller;
-use crate::ingest::{Ingest, Ingested};
+use crate::ingest::{Ingest, IngestError, Ingested};
 use crate::objects::ObjectLog;
 use crate::opening::Opening;
 use crate::operator::Operator;
@@ -104,7 +103,6 @@ struct Inner {
     storage: crate::Storage,
     archiver: Option<Arc<ArchiverHandle>>,
     supervisor: ActorRef<supervisor::SupervisorMessage>,
-    failed: watch::Receiver<Option<String>>,
 }
 
 impl Node {
@@ -119,8 +117,7 @@ impl Node {
         lake: Option<Arc<Lake>>,
     ) -> Result<Self, StartError> {
         std::fs::create_dir_all(&settings.data_dir)?;
-        let (notify, failed) = watch::channel(None);
-        let supervisor = Supervisor::spawn(None, Supervisor, notify).await?.0;
+        let supervisor = Supervisor::spawn(None, Supervisor, ()).await?.0;
         let Membership {
             me,
             gateway,
@@ -194,7 +191,6 @@ impl Node {
             storage: settings.storage,
             archiver,
             supervisor,
-            failed,
         };
         Ok(Self {
             inner: Arc::new(inner),
@@ -316,12 +312,15 @@ impl Node {
         self.inner.shards.append(batch, Arc::new(permit)).await
     }
 
-    /// Decodes a request on an ingest actor and appends what comes of it; `None` when the node stops.
+    /// Decodes a request on an ingest actor and appends what comes of it.
+    ///
+    /// # Errors
+    /// [`IngestError`] when nothing was appended.
     pub async fn ingest<T: Send + 'static>(
         &self,
         decode: impl FnOnce() -> (T, Vec<EventBatch>) + Send + 'static,
         permit: Permit,
-    ) -> Option<Ingested<T>> {
+    ) -> Result<Ingested<T>, IngestError> {
         self.inner.ingest.run(decode, permit).await
     }
 
@@ -346,19 +345,6 @@ impl Node {
             on_lag,
             cursors,
         )
-    }
-
-    /// Returns with the reason when an actor failed: the process should end.
-    pub async fn failed(&self) -> String {
-        let mut failed = self.inner.failed.clone();
-        let reason = failed
-            .wait_for(Option::is_some)
-            .await
-            .map(|reason| reason.clone());
-        reason
-            .ok()
-            .flatten()
-            .unwrap_or_else(|| "supervisor is gone".to_owned())
     }
 
     /// Finishes what is in flight and ends every actor; what is committed and not archived stays in the log.

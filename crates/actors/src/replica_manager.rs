@@ -78,6 +78,7 @@ impl ReplicaManager {
 }
 
 impl Tick for ReplicaManager {
+    const NAME: &str = "replica-manager";
     const EVERY: Duration = Duration::from_millis(50);
 
     async fn tick(&mut self) -> Result<(), ActorProcessingErr> {

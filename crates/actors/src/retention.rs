@@ -89,6 +89,7 @@ impl Retention {
 }
 
 impl Tick for Retention {
+    const NAME: &str = "retention";
     const EVERY: Duration = Duration::from_secs(1);
 
     async fn tick(&mut self) -> Result<(), ActorProcessingErr> {

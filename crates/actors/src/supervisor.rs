@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
-use tokio::sync::watch;
 
 const STOP_DEADLINE: Duration = Duration::from_secs(30);
 
@@ -19,28 +18,25 @@ impl ractor::Message for SupervisorMessage {}
 
 impl Actor for Supervisor {
     type Msg = SupervisorMessage;
-    type State = watch::Sender<Option<String>>;
-    type Arguments = watch::Sender<Option<String>>;
+    type State = ();
+    type Arguments = ();
 
     async fn pre_start(
         &self,
         _: ActorRef<SupervisorMessage>,
-        failed: Self::Arguments,
-    ) -> Result<Self::State, ActorProcessingErr> {
-        Ok(failed)
+        (): (),
+    ) -> Result<(), ActorProcessingErr> {
+        Ok(())
     }
 
     async fn handle_supervisor_evt(
         &self,
         _: ActorRef<SupervisorMessage>,
         event: SupervisionEvent,
-        failed: &mut Self::State,
+        (): &mut (),
     ) -> Result<(), ActorProcessingErr> {
         match event {
-            SupervisionEvent::ActorFailed(actor, reason) => {
-                tracing::error!(actor = %actor.get_id(), %reason, "an actor failed: the node ends");
-                failed.send_replace(Some(reason.to_string()));
-            }
+            SupervisionEvent::ActorFailed(_, reason) => watershed_supervision::fail(reason),
             SupervisionEvent::ActorStarted(_)
             | SupervisionEvent::ActorTerminated(..)
             | SupervisionEvent::ProcessGroupChanged(_)

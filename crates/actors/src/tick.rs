@@ -8,6 +8,8 @@ use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, SpawnErr};
 
 /// The action.
 pub(crate) trait Tick: Sized + Send + Sync + 'static {
+    /// Its name in the supervision tree.
+    const NAME: &str;
     /// The interval.
     const EVERY: Duration;
 
@@ -51,6 +53,7 @@ impl<T: Tick> Actor for Ticking<T> {
         Now: Now,
         state: &mut T,
     ) -> Result<(), ActorProcessingErr> {
+        watershed_supervision::inject(T::NAME);
         Box::pin(state.tick()).await
     }
 }

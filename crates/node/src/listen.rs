@@ -25,6 +25,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 use watershed_memory::MemoryBudget;
 use watershed_protocols::Port;
+use watershed_supervision::essential;
 
 use crate::Config;
 use crate::tls::Tls;
@@ -57,7 +58,7 @@ impl Server {
                 tasks: tasks.clone(),
                 abort: abort.clone(),
             });
-            let accepting = acceptor.run(listener);
+            let accepting = essential("listener", acceptor.run(listener));
             tasks.spawn(abort.clone().run_until_cancelled_owned(accepting));
         }
         let (admission, mut pg_addr) = (watch::Sender::new(None), None);
@@ -74,7 +75,7 @@ impl Server {
             tasks.spawn(
                 abort
                     .clone()
-                    .run_until_cancelled_owned(acceptor.run(listener)),
+                    .run_until_cancelled_owned(essential("listener", acceptor.run(listener))),
             );
         }
         Ok(Self {

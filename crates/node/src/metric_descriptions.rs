@@ -16,6 +16,8 @@ macro_rules! describe {
 describe! {
     /// Time from a complete request to its acknowledgement.
     watershed_ack_seconds: histogram by signal;
+    /// Points of `ALERTS` that were dropped, because earlier ones could not be stored.
+    watershed_alert_points_dropped_total: counter;
     /// Bytes of committed events that wait for the lake.
     watershed_archive_backlog_bytes: gauge;
     /// The setting `archive_backlog`.
@@ -137,6 +139,8 @@ describe! {
     watershed_notifications_total: counter by result;
     /// Deleted orphan files.
     watershed_orphans_deleted_total: counter;
+    /// Panics that were caught. Each is a defect; the log has its place.
+    watershed_panics_total: counter by task;
     /// Queries of other nodes that this node has worked on.
     watershed_peer_partials_total: counter;
     /// Hot tier scans served for other nodes.
@@ -166,6 +170,8 @@ describe! {
     watershed_rule_evaluations_total: counter by result;
     /// Time by which the earliest unfinished evaluation of a rule is overdue.
     watershed_rule_lag_seconds: gauge;
+    /// Alert rules that fail or are more than a minute behind, and groups that cannot be loaded or stored.
+    watershed_rules_unhealthy: gauge;
     /// 1 if the local replica is in contact with a leader (without a local replica: if there is a
     /// quorum).
     watershed_shard_has_leader: gauge by shard;

@@ -23,6 +23,7 @@ use watershed_service::{ClusterShards, IntakeLimits, Parts, Service};
 use watershed_sources::redact::Redactions;
 use watershed_storage::{DataFolder, identity, open_lake, prepare_in_cluster, recorded};
 use watershed_streams::Streams;
+use watershed_supervision::{essential, failure, restarted};
 
 use crate::cluster::{self, Gauges, Presence};
 use crate::config::Config;
@@ -105,6 +106,7 @@ async fn run(
         never = waiting::answer(&server, &presence, Arc::clone(&gauges), config.metrics_public.then(|| metrics.clone())) => match never {},
         () = presence.removed() => anyhow::bail!(identity::mark_removed(&config.data_dir)?),
         () = &mut shutdown => return Ok(()),
+        failed = failed() => return Err(failed),
     };
     let engine = engine(&config, &node, lake.as_deref())?.with_memory(memory);
     let (engine, _serving) = cluster::workers::connect(engine, &config, &node, &presence);
@@ -122,20 +124,13 @@ async fn run(
         notifier: config
             .alerts
             .notifier(&format!("{scheme}://{}", server.address(Port::Http)))?,
+        are_rules_paused: config.alerts.paused,
         drain: drain.clone(),
     });
-    let http = HttpSettings {
-        console_dir: config.console_dir.clone(),
-        grpc_port: server.address(Port::Grpc).port(),
-        pg_port: server.pg_addr.map(|address| address.port()),
-        has_tls: config.has_tls(),
-        external_url: config.alerts.external_url.clone(),
-        metrics_public: config.metrics_public,
-        metrics: Box::new(move |is_ready| {
-            gauges.update(is_ready);
-            metrics.render()
-        }),
-    };
+    let http = http_settings(&config, &server, move |is_ready| {
+        gauges.update(is_ready);
+        metrics.render()
+    });
     let (grpc, health) = grpc_router(&service)?;
     lifecycle::report(&health, node.operator().health().is_ready()).await;
     server.route(Port::Grpc, grpc);
@@ -149,22 +144,26 @@ async fn run(
         scheme,
         data_dir: config.data_dir.clone(),
     });
-    let mut copier = Copier::new(&node, lake.as_deref());
+    let copier = tokio::sync::Mutex::new(Copier::new(&node, lake.as_deref()));
+    let removed = lifecycle::removed(&node, &presence, &config.data_dir);
     let ended = tokio::select! {
         () = shutdown => Ok(()),
-        removed = lifecycle::removed(&node, &presence, &config.data_dir) => removed,
-        never = lifecycle::watch(&node, &health) => match never {},
-        never = lifecycle::watch_contact(&node, &streams) => match never {},
-        never = service.run_rules() => match never {},
-        never = copier.run() => match never {},
-        gone = folder.watch(&node, lake.as_deref()) => Err(gone),
-        reason = node.failed() => Err(anyhow::anyhow!("an actor failed: {reason}")),
+        removed = essential("membership", removed) => removed,
+        never = restarted("health", || lifecycle::watch(&node, &health)) => match never {},
+        never = restarted("contact", || lifecycle::watch_contact(&node, &streams)) => match never {},
+        never = restarted("rules", || service.run_rules()) => match never {},
+        never = restarted("control-copy", || async { copier.lock().await.run().await }) => match never {},
+        gone = essential("data-folder", folder.watch(&node, lake.as_deref())) => Err(gone),
+        failed = failed() => Err(failed),
     };
     tracing::info!("draining");
     drain.cancel();
     engine.shut_down();
     set_health(&health, ServingStatus::NotServing).await;
-    copier.finish(config.drain_timeout.0 / 10).await;
+    copier
+        .into_inner()
+        .finish(config.drain_timeout.0 / 10)
+        .await;
     lifecycle::shut_down(
         &node,
         server,
@@ -174,6 +173,26 @@ async fn run(
     )
     .await;
     ended
+}
+
+fn http_settings(
+    config: &Config,
+    server: &Server,
+    metrics: impl Fn(bool) -> String + Send + Sync + 'static,
+) -> HttpSettings {
+    HttpSettings {
+        console_dir: config.console_dir.clone(),
+        grpc_port: server.address(Port::Grpc).port(),
+        pg_port: server.pg_addr.map(|address| address.port()),
+        has_tls: config.has_tls(),
+        external_url: config.alerts.external_url.clone(),
+        metrics_public: config.metrics_public,
+        metrics: Box::new(metrics),
+    }
+}
+
+async fn failed() -> anyhow::Error {
+    anyhow::anyhow!("an actor failed: {}", failure().await)
 }
 
 /// Checks the admin key and the TLS files without starting a node, and returns warnings.

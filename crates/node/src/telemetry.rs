@@ -64,7 +64,8 @@ pub(crate) fn recorder() -> anyhow::Result<PrometheusHandle> {
         .spawn(move || {
             loop {
                 std::thread::sleep(std::time::Duration::from_secs(5));
-                histograms.run_upkeep(); // tidy: allow
+                let maintain = || histograms.run_upkeep(); // tidy: allow
+                drop(watershed_supervision::isolate("metrics", maintain));
             }
         })?;
     Ok(handle.insert(installed).clone())

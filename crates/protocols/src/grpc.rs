@@ -30,6 +30,7 @@ use watershed_client::services::query_service_server::QueryServiceServer;
 use watershed_schema::limits::MESSAGE_BYTES_MAX;
 use watershed_service::Service;
 
+use crate::sql::REQUEST_BYTES_MAX;
 use call::Api;
 pub use discovery::set_health;
 
@@ -44,7 +45,9 @@ pub(crate) fn routes(service: &Service) -> anyhow::Result<Routes> {
     let api = || Api(service.clone());
     Ok(discovery::with_reflection(Routes::from(raw))?
         .add_service(AlertServiceServer::new(api()))
-        .add_service(AnalyticsServiceServer::new(api()))
+        .add_service(
+            AnalyticsServiceServer::new(api()).max_decoding_message_size(REQUEST_BYTES_MAX),
+        )
         .add_service(BackupServiceServer::new(api()).max_decoding_message_size(MESSAGE_BYTES_MAX))
         .add_service(ClusterServiceServer::new(api()))
         .add_service(KeyServiceServer::new(api()))

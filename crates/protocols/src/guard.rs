@@ -3,6 +3,7 @@
 //! It looks a request up in the table of [`endpoints`], authenticates it, refuses it before its body
 //! is read if the caller lacks the right, and gives the handler an `Arc<Caller>` in the request's
 //! extensions. Handlers never see a key. A route without a table entry is not served in any mode.
+//! One that reads or edits is served in the scope of a request, which limits its time and memory.
 
 mod body;
 mod credential;
@@ -25,29 +26,36 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use prost::Message as _;
 use serde_json::json;
 use tonic::{Code, Status};
-use watershed_access::{Access, Auth, Caller, Credential, Refusal, redact};
+use watershed_access::{Access, Caller, Credential, Refusal, redact};
 use watershed_schema::TenantId;
+use watershed_service::Service;
 use watershed_sources::registry::{self, Protocol};
 
-use crate::http::iceberg;
+use crate::http::{iceberg, refusal_json};
 use crate::port::Port;
 use crate::{codes, headers};
 use endpoints::Endpoint;
 pub(crate) use endpoints::access_rule;
 #[cfg(test)]
 pub(crate) use endpoints::http_endpoints;
+pub use endpoints::is_stream;
 
 struct Guard {
     port: Port,
-    auth: Auth,
+    service: Service,
     metrics_public: bool,
 }
 
 /// Puts every route of a port behind the middleware.
-pub(crate) fn protect(router: Router, port: Port, auth: &Auth, metrics_public: bool) -> Router {
+pub(crate) fn protect(
+    router: Router,
+    port: Port,
+    service: &Service,
+    metrics_public: bool,
+) -> Router {
     let guard = Arc::new(Guard {
         port,
-        auth: auth.clone(),
+        service: service.clone(),
         metrics_public,
     });
     router.route_layer(axum::middleware::from_fn_with_state(guard, handle))
@@ -94,7 +102,11 @@ impl Guard {
         credential::remove(&mut parts.headers);
         parts.extensions.insert(Arc::clone(&caller));
         let audited = (endpoint.audit).map(|name| caller.audited(name, endpoint.access));
-        let mut response = next.run(Request::from_parts(parts, body)).await;
+        let request = Request::from_parts(parts, body);
+        let mut response = match endpoint.is_scoped() {
+            true => self.run_scoped(endpoint.access, request, next).await,
+            false => next.run(request).await,
+        };
         if let Some(call) = audited {
             call.finish(failure(&response)).await;
         }
@@ -108,6 +120,18 @@ impl Guard {
                 .insert(SEC_WEBSOCKET_PROTOCOL, selected);
         }
         body::watch(response, self.port, Arc::clone(&caller))
+    }
+
+    async fn run_scoped(&self, access: Access, request: Request, next: Next) -> Response {
+        match self
+            .service
+            .scoped(access, Box::pin(next.run(request)))
+            .await
+        {
+            Ok(response) => response,
+            Err(refusal) if self.port == Port::Grpc => codes::status(refusal).into_http(),
+            Err(refusal) => refusal_json(&refusal),
+        }
     }
 
     async fn authenticate(
@@ -125,7 +149,7 @@ impl Guard {
         if let Some((_, source)) = source
             && key.is_none()
             && takes_key_in_body
-            && !self.auth.is_open()
+            && !self.service.auth().is_open()
         {
             let in_body = Box::pin(credential::in_body(parts, body, source.bytes_max)).await?;
             key = in_body.map(Into::into);
@@ -142,7 +166,7 @@ impl Guard {
             client: peer.map(|peer| peer.0.ip().to_canonical()),
             endpoint: endpoint.path,
         };
-        self.auth.authenticate(credential).await
+        self.service.auth().authenticate(credential).await
     }
 
     fn deny(&self, refusal: Refusal, request: &HeaderMap) -> Response {

@@ -23,13 +23,14 @@ pub use self::http::{HttpSettings, refusal_json};
 pub use codes::status;
 pub use csv::Csv;
 pub use grpc::{raw, set_health};
+pub use guard::is_stream;
 pub use port::Port;
 
 /// All HTTP routes, behind access control.
 pub fn http_router(service: &Service, settings: HttpSettings) -> Router {
     let metrics_public = settings.metrics_public;
     let router = http::router(service.clone(), settings, guard::access_rule);
-    guard::protect(router, Port::Http, service.auth(), metrics_public)
+    guard::protect(router, Port::Http, service, metrics_public)
 }
 
 /// All gRPC services, behind access control, and the reporter of their health.
@@ -41,8 +42,5 @@ pub fn grpc_router(service: &Service) -> anyhow::Result<(Router, HealthReporter)
     let router = grpc::routes(service)?
         .add_service(health)
         .into_axum_router();
-    Ok((
-        guard::protect(router, Port::Grpc, service.auth(), false),
-        reporter,
-    ))
+    Ok((guard::protect(router, Port::Grpc, service, false), reporter))
 }

@@ -1,24 +1,24 @@
-//! Applies and lists the alert rules of the caller's tenant. `ruler` evaluates them.
+//! Applies the alert rules of the caller's tenant. `ruler` evaluates them.
 
 mod evaluate;
+mod held;
+mod points;
 mod replay;
+mod status;
 
 use bytes::Bytes;
 use watershed_access::{Access, Caller, Refusal};
 use watershed_actors::{ObjectError, ObjectKey, now_us};
-use watershed_alerts::{
-    Alert, Group, GroupState, Phase, Rule, RuleFile, RuleState, Silence, Silences, Source,
-};
-use watershed_panels::Span;
+use watershed_alerts::{Alert, Group, Rule, RuleFile, Silence, Silences};
 use watershed_schema::TenantId;
-use watershed_schema::proto::{
-    self, ApplyRulesRequest, ApplyRulesResponse, ListRulesResponse, Object,
-};
+use watershed_schema::proto::{self, ApplyRulesRequest, ApplyRulesResponse, Object};
 
 pub(crate) use evaluate::{BATCH_MAX, Evaluator};
+pub(crate) use held::{Held, Share};
+pub(crate) use points::{WRITE_PATH, encoded_labels, put_point};
 
 use crate::Service;
-use crate::objects::{RULE_STATE, RULES, SILENCE, mistake, parse, refusal, to_json};
+use crate::objects::{RULE_STATE, RULES, SILENCE, mistake, refusal, to_json};
 
 /// A rule that takes longer is reported, and waits for other slow ones.
 pub(crate) const SLOW_MS: i64 = 2_000;
@@ -51,9 +51,11 @@ impl Service {
         request: ApplyRulesRequest,
     ) -> Result<ApplyRulesResponse, Refusal> {
         let tenant = caller.tenant_for(Access::Edit)?;
-        let groups = parse(move || RuleFile::read(request.file.as_bytes()))
-            .await?
-            .groups;
+        self.allow_many_queries();
+        let file = self
+            .compile(|| RuleFile::read(request.file.as_bytes()))
+            .await?;
+        let groups = file.map_err(mistake)?.groups;
         if request.expected_version.is_some() && groups.len() != 1 {
             return Err(Refusal::Invalid(
                 "expected_version: needs a file with one group".to_owned(),
@@ -80,17 +82,45 @@ impl Service {
                 self.reserve_state(&tenant, &group.name).await?;
                 let key = ObjectKey::new(&tenant, RULES, &group.name).map_err(refusal)?;
                 objects.put(key, expected, value).await.map_err(refusal)?;
+                (response.warnings).extend(old.and_then(|old| removal(old, group)));
             }
         }
         Ok(response)
     }
 
+    /// Checks and prepares the rules of a group that a client has sent.
+    pub(crate) async fn new_rules(&self, group: &Group) -> Result<Vec<Rule>, Refusal> {
+        let (mut next, mut rules) = (group.new_rules(), Vec::new());
+        while let Some(rule) = self.compile(|| next.next()).await? {
+            rules.push(rule.map_err(mistake)?);
+        }
+        Ok(rules)
+    }
+
+    /// Checks a silence together with the others of its tenant.
+    pub(crate) async fn check_silence(
+        &self,
+        tenant: &TenantId,
+        name: &str,
+        silence: Silence,
+    ) -> Result<(), Refusal> {
+        let view = self.parts.node.cluster();
+        let check = || {
+            let others = view
+                .objects
+                .list(tenant, SILENCE)
+                .filter(|one| one.name != name);
+            Silences::read(others.map(|one| &one.value[..]), now_ms()).add(silence)
+        };
+        self.compile(check).await?.map_err(mistake)
+    }
+
     /// Checks destinations, searches and statements, and returns warnings. A key that may only edit
-    /// learns nothing here, because the statements run over an empty range.
+    /// learns nothing here, because the statements are planned but not run.
     async fn check_rules(&self, tenant: &TenantId, group: &Group) -> Result<Vec<String>, Refusal> {
         let (names, mut warnings) = (self.parts.notifier.names(tenant.as_str()), Vec::new());
-        let evaluator = Evaluator::new(self, tenant.clone());
-        for rule in group.compile().map_err(mistake)? {
+        let evaluator = Evaluator::new(self, tenant.clone(), &Share::new(self.memory()));
+        for rule in self.new_rules(group).await? {
             let place = format!("group {:?}: rule {:?}", group.name, rule.name);
             if let Some(name) = rule.notify.iter().find(|name| !names.contains(name)) {
                 return Err(Refusal::Invalid(format!(
@@ -130,140 +160,24 @@ impl Service {
         }
         Ok(())
     }
-
-    /// All groups, with the states of their rules.
-    pub async fn rules(&self, caller: &Caller) -> Result<ListRulesResponse, Refusal> {
-        let tenant = caller.tenant_for(Access::Query)?;
-        let groups = match self.parts.node.objects().list(&tenant, RULES).await {
-            Err(ObjectError::Upgrading(_)) => Vec::new(),
-            listed => listed.map_err(refusal)?,
-        };
-        let (view, destinations) = (
-            self.parts.node.cluster(),
-            self.parts.notifier.names(tenant.as_str()),
-        );
-        parse(move || {
-            let silences = Silences::from_iter(
-                view.objects
-                    .list(&tenant, SILENCE)
-                    .map(|one| &one.value[..]),
-            );
-            let status = |object: &Object| {
-                let group: Group = watershed_panels::read(&object.value)?;
-                let state = view.objects.get(&tenant, RULE_STATE, &object.name);
-                let state = state
-                    .and_then(|state| GroupState::decode(&state.value).ok())
-                    .unwrap_or_default();
-                let rules = group.compile()?.into_iter().map(|rule| {
-                    let new = RuleState::new(&rule, object.updated_at_ms);
-                    let mut status = status(
-                        &tenant,
-                        &rule,
-                        state.rules.get(&rule.key).unwrap_or(&new),
-                        &group,
-                    );
-                    let unknown = rule
-                        .notify
-                        .iter()
-                        .filter(|name| !destinations.contains(name));
-                    status.warnings.extend(
-                        unknown.map(|name| format!("the destination {name} does not exist")),
-                    );
-                    status.alerts.iter_mut().for_each(|alert| {
-                        alert.is_silenced = silences.cover(&alert.labels, now_ms());
-                    });
-                    status
-                });
-                Ok(proto::RuleGroup {
-                    name: object.name.clone(),
-                    version: object.version,
-                    interval_ms: group.interval_ms(),
-                    limit: group.limit as u64,
-                    definition: String::from_utf8_lossy(&object.value).into_owned(),
-                    rules: rules.collect(),
-                })
-            };
-            let groups = groups.iter().map(status).collect::<Result<_, _>>()?;
-            Ok(ListRulesResponse {
-                groups,
-                destinations,
-            })
-        })
-        .await
-    }
 }
 
-fn status(tenant: &TenantId, rule: &Rule, state: &RuleState, group: &Group) -> proto::RuleStatus {
-    let (mut warnings, query) = (rule.warnings.clone(), &rule.query);
-    let behind_ms = now_ms() - group.next_ms(state.done_ms);
-    if behind_ms > 2 * CHECKPOINT_MS + group.interval_ms() {
-        warnings.push(format!(
-            "evaluations are {} behind",
-            Span(behind_ms / 1000 * 1000)
-        ));
+/// A warning that names the rules which a new version of a group does not have.
+fn removal(old: &Object, new: &Group) -> Option<String> {
+    let names = |group: &Group| {
+        Vec::from_iter(
+            group
+                .rules
+                .iter()
+                .map(|rule| format!("{}{}", rule.alert, rule.record)),
+        )
+    };
+    let mut removed = names(&serde_json::from_slice(&old.value).ok()?);
+    for name in names(new) {
+        if let Some(at) = removed.iter().position(|old| *old == name) {
+            removed.remove(at);
+        }
     }
-    warnings.extend(
-        (!state.waiting.is_empty())
-            .then(|| format!("the evaluation is being repeated: {}", state.waiting)),
-    );
-    warnings.extend(
-        state
-            .took_ms
-            .filter(|ms| *ms > SLOW_MS)
-            .map(|ms| format!("it is slow: the last evaluation took {}", Span(ms))),
-    );
-    warnings.extend(
-        state
-            .undelivered
-            .iter()
-            .map(|(name, reason)| format!("the destination {name} fails: {reason}")),
-    );
-    let kind = match rule.source {
-        _ if rule.is_recording() => "record",
-        Source::Errors(_) => "errors",
-        _ => query.kind().map_or("", |kind| kind.as_str()),
-    };
-    let text = match kind {
-        "record" | "promql" => query.promql.join("\n"),
-        "sql" => query.sql.clone().unwrap_or_default(),
-        "search" | "errors" => query.search().to_owned(),
-        _ => serde_json::json!(query).to_string(),
-    };
-    let health = if state.error.is_empty() {
-        state.took_ms.map_or("unknown", |_| "ok")
-    } else {
-        "err"
-    };
-    proto::RuleStatus {
-        name: rule.name.clone(),
-        kind: kind.to_owned(),
-        query: text,
-        state: state
-            .alerts
-            .iter()
-            .map(Alert::phase)
-            .max()
-            .unwrap_or(Phase::Inactive)
-            .as_str()
-            .to_owned(),
-        health: health.to_owned(),
-        error: state.error.clone(),
-        warnings,
-        evaluated_at_ms: state.took_ms.map_or(0, |_| state.done_ms),
-        evaluation_ms: state.took_ms.unwrap_or_default(),
-        for_ms: rule.text.hold.0,
-        keep_firing_for_ms: rule.text.keep_firing_for.0,
-        labels: group
-            .labels
-            .clone()
-            .into_iter()
-            .chain(rule.text.labels.clone())
-            .collect(),
-        annotations: rule.text.annotations.clone(),
-        alerts: state
-            .alerts
-            .iter()
-            .map(|alert| to_proto(alert, tenant, now_ms()))
-            .collect(),
-    }
+    let (group, names) = (&new.name, removed.join(", "));
+    (!removed.is_empty()).then(|| format!("group {group:?}: these rules are removed: {names}"))
 }

@@ -18,9 +18,12 @@ use crate::sql::Statement;
 const COUNT_ATTEMPTS: usize = 3;
 /// The most actors or persons of one deletion.
 const SUBJECTS_MAX: usize = 10_000;
-/// The most anonymous ids, and the most sessions, of a person to delete; and of many.
+/// The most anonymous ids, and the most sessions, of one job. More take several jobs.
+const PAGE_IDS_MAX: usize = 200_000;
+const PAGE_BYTES_MAX: usize = 16 << 20;
+/// The most ids that a statement names, and their bytes.
 const IDS_MAX: usize = 20_000;
-const ALL_IDS_MAX: usize = 200_000;
+const ID_BYTES_MAX: usize = 2 << 20;
 /// The queries of a deletion read the tenant's whole history.
 const QUERY_DEADLINE: Duration = Duration::from_secs(3_600);
 
@@ -34,6 +37,16 @@ pub enum RowsToDelete {
     Persons(Vec<String>),
     /// The name of an import.
     Import(String),
+}
+
+/// The jobs of a deletion that are left. A public key can link any number of ids to a
+/// person, so those that do not fit into one job are deleted before the person's own rows and links.
+struct Jobs {
+    last: Option<PeerDeleteFilter>,
+    /// For persons: their ids, and the last session and anonymous id that a job has had.
+    persons: Vec<String>,
+    after_session: String,
+    after_device: String,
 }
 
 impl Service {
@@ -53,16 +66,26 @@ impl Service {
             RowsToDelete::Persons(ids) => audit("person", ids),
             RowsToDelete::Import(name) => caller.audit_detail("import", name.clone()),
         }
-        let (filter, failures) = (self.filter(caller, rows).await?, Failures::of(caller));
-        if (filter.person.is_some() || filter.is_import) && !self.parts.node.deletes_selections() {
-            return Err(Refusal::Unavailable(
-                "deleting a person or an import needs release 0.1.2 on all nodes".to_owned(),
-            ));
+        let (mut jobs, failures) = (self.jobs(caller, rows)?, Failures::of(caller));
+        let mut steps = Vec::<proto::UpkeepStep>::new();
+        while steps.iter().all(|step| step.failed.is_empty())
+            && let Some(filter) = Box::pin(self.next_job(caller, &mut jobs)).await?
+        {
+            if (filter.person.is_some() || filter.is_import)
+                && !self.parts.node.deletes_selections()
+            {
+                return Err(Refusal::Unavailable(
+                    "deleting a person or an import needs release 0.1.2 on all nodes".to_owned(),
+                ));
+            }
+            steps.extend(self.parts.node.delete(filter).await.map_err(|error| {
+                tracing::warn!(%error, "a deletion failed");
+                Refusal::Unavailable(failures.disclose("the deletion failed", error.to_string()))
+            })?);
         }
-        let mut steps = self.parts.node.delete(filter).await.map_err(|error| {
-            tracing::warn!(%error, "a deletion failed");
-            Refusal::Unavailable(failures.disclose("the deletion failed", error.to_string()))
-        })?;
+        if let (Some(step), Some(_)) = (steps.last_mut(), jobs.last) {
+            step.failed += "; repeat the deletion afterwards, because this was only its first part";
+        }
         let rows: u64 = steps.iter().map(|step| step.rows_removed).sum();
         caller.audit_detail("rows", rows);
         caller.audit_failure(steps.iter().map(|step| &step.failed));
@@ -97,14 +120,29 @@ impl Service {
         caller: &Caller,
         rows: RowsToDelete,
     ) -> Result<proto::CountRowsToDeleteResponse, Refusal> {
-        let filter = self.filter(caller, rows).await?;
+        let mut jobs = self.jobs(caller, rows)?;
+        let mut total = proto::CountRowsToDeleteResponse::default();
+        while let Some(filter) = Box::pin(self.next_job(caller, &mut jobs)).await? {
+            let counted = self.count_job(caller, &filter).await?;
+            total.hot_rows += counted.hot_rows;
+            total.lake_rows += counted.lake_rows;
+            total.dead_letter_rows += counted.dead_letter_rows;
+        }
+        Ok(total)
+    }
+
+    async fn count_job(
+        &self,
+        caller: &Caller,
+        filter: &PeerDeleteFilter,
+    ) -> Result<proto::CountRowsToDeleteResponse, Refusal> {
         let in_dead_letters = || {
-            let rows = self.parts.node.dead_letter_rows(&filter);
+            let rows = self.parts.node.dead_letter_rows(filter);
             rows.map_err(Refusal::unavailable)
         };
         for _ in 0..COUNT_ATTEMPTS {
             let dead_letter_rows = in_dead_letters().await?;
-            let counted = self.count_by_tier(caller, &filter).await?;
+            let counted = self.count_by_tier(caller, filter).await?;
             // Rows that moved into or out of a dead letter meanwhile were counted twice or not at all.
             if in_dead_letters().await? == dead_letter_rows {
                 return Ok(proto::CountRowsToDeleteResponse {
@@ -118,66 +156,45 @@ impl Service {
         ))
     }
 
-    async fn filter(
-        &self,
-        caller: &Caller,
-        rows: RowsToDelete,
-    ) -> Result<PeerDeleteFilter, Refusal> {
+    fn jobs(&self, caller: &Caller, rows: RowsToDelete) -> Result<Jobs, Refusal> {
         let tenant = caller.tenant_for(Access::Admin)?.as_str().to_owned();
         let is_import = matches!(rows, RowsToDelete::Import(_));
-        let (mut ids, person) = match rows {
-            RowsToDelete::All => (Vec::new(), None),
-            RowsToDelete::Import(name) => (vec![name], None),
-            RowsToDelete::Actors(ids) => (checked("actors", ids)?, None),
-            RowsToDelete::Persons(ids) => {
-                let ids = checked("persons", ids)?;
-                let person = Box::pin(self.linked(caller, &ids)).await?;
-                (ids, Some(person))
-            }
+        let (mut ids, persons) = match rows {
+            RowsToDelete::All => Default::default(),
+            RowsToDelete::Import(name) => (vec![name], Vec::new()),
+            RowsToDelete::Actors(ids) => (checked("actors", ids)?, Vec::new()),
+            RowsToDelete::Persons(ids) => checked("persons", ids).map(|ids| (ids.clone(), ids))?,
         };
-        Ok(PeerDeleteFilter {
-            tenant,
-            actor: ids.pop().unwrap_or_default(),
-            person,
-            is_import,
-            more_actors: ids,
-        })
-    }
-
-    /// The anonymous ids that were ever linked to the persons, and their sessions.
-    async fn linked(&self, caller: &Caller, persons: &[String]) -> Result<PeerPerson, Refusal> {
-        let placeholders = self.engine.placeholders();
-        if let Some(id) = persons.iter().find(|id| placeholders.contains(id)) {
+        if let Some(id) = (persons.iter()).find(|id| self.engine.placeholders().contains(id)) {
             return Err(Refusal::Invalid(format!(
                 "person: {id:?} is a placeholder and names no person; its rows can be deleted as an actor's"
             )));
         }
-        let (list, limit) = (
-            parameters(0, persons.len()),
-            ALL_IDS_MAX.min(IDS_MAX * persons.len()),
-        );
-        let ids = async |what: &str, select: String| {
-            let sql = format!("SELECT DISTINCT id FROM ({select}) LIMIT {}", limit + 1);
-            let (mut ids, params) = (Vec::new(), persons.iter().map(String::as_str).collect());
-            self.each_batch(caller, sql, params, |batch| {
-                let found = batch.column(0).as_string::<i32>().iter().flatten();
-                ids.extend(found.map(str::to_owned));
-            })
-            .await?;
-            if ids.len() >= limit {
-                return Err(Refusal::Invalid(match persons {
-                    [id] => format!(
-                        "person: {id:?} has {limit} or more {what}, which is the limit; delete it as an actor"
-                    ),
-                    _ => format!(
-                        "persons: they have {limit} or more {what}, which is the limit; delete fewer at a time"
-                    ),
-                }));
-            }
-            ids.retain(|id| !placeholders.contains(id));
-            ids.sort_unstable();
-            Ok(ids)
+        let last = PeerDeleteFilter {
+            tenant,
+            actor: ids.pop().unwrap_or_default(),
+            person: None,
+            is_import,
+            more_actors: ids,
         };
+        Ok(Jobs {
+            last: Some(last),
+            persons,
+            after_session: String::new(),
+            after_device: String::new(),
+        })
+    }
+
+    /// For persons, a job has their sessions and the anonymous ids that were ever linked to them.
+    async fn next_job(
+        &self,
+        caller: &Caller,
+        jobs: &mut Jobs,
+    ) -> Result<Option<PeerDeleteFilter>, Refusal> {
+        let Some(last) = jobs.last.as_ref().filter(|_| !jobs.persons.is_empty()) else {
+            return Ok(jobs.last.take());
+        };
+        let (tenant, list) = (last.tenant.clone(), parameters(1, jobs.persons.len()));
         // Files without the column are not read.
         let of_persons = |column: &str| {
             format!(
@@ -189,11 +206,63 @@ impl Service {
              WHERE event_type = 'track' AND event_name = 'alias' AND actor_id IN ({list})",
             of_persons("anonymous_id")
         );
-        Ok(PeerPerson {
-            anonymous_ids: ids("anonymous ids", linked).await?,
-            session_ids: ids("sessions", of_persons("session_id")).await?,
-            placeholders: placeholders.ids().to_vec(),
+        let mut person = PeerPerson {
+            placeholders: self.engine.placeholders().ids().to_vec(),
+            ..PeerPerson::default()
+        };
+        // Sessions come first, because they are also found through the rows of anonymous ids.
+        let (sessions, mut has_more) = (of_persons("session_id"), false);
+        for (select, ids, after) in [
+            (sessions, &mut person.session_ids, &mut jobs.after_session),
+            (linked, &mut person.anonymous_ids, &mut jobs.after_device),
+        ] {
+            if !has_more {
+                (*ids, has_more) = self.page(caller, &select, &jobs.persons, after).await?;
+            }
+        }
+        let part = || PeerDeleteFilter {
+            tenant,
+            // No row has this user.
+            actor: uuid::Uuid::new_v4().to_string(),
+            ..PeerDeleteFilter::default()
+        };
+        Ok(Some(PeerDeleteFilter {
+            person: Some(person),
+            ..jobs.last.take_if(|_| !has_more).unwrap_or_else(part)
+        }))
+    }
+
+    /// The next ids of a statement, in order, and whether there are more.
+    async fn page(
+        &self,
+        caller: &Caller,
+        select: &str,
+        persons: &[String],
+        after: &mut String,
+    ) -> Result<(Vec<String>, bool), Refusal> {
+        let sql = format!(
+            "SELECT DISTINCT id FROM ({select}) WHERE id > $1 ORDER BY id LIMIT {}",
+            PAGE_IDS_MAX + 1
+        );
+        let params = [&*after]
+            .into_iter()
+            .chain(persons)
+            .map(String::as_str)
+            .collect();
+        let (mut ids, mut bytes, mut has_more) = (Vec::new(), 0, false);
+        self.each_batch(caller, sql, params, |batch| {
+            for id in batch.column(0).as_string::<i32>().iter().flatten() {
+                has_more |= ids.len() == PAGE_IDS_MAX || bytes > PAGE_BYTES_MAX;
+                bytes += id.len();
+                ids.extend((!has_more).then(|| id.to_owned()));
+            }
         })
+        .await?;
+        if let Some(last) = ids.last() {
+            after.clone_from(last);
+        }
+        ids.retain(|id| !self.engine.placeholders().contains(id));
+        Ok((ids, has_more))
     }
 
     /// A query counts the candidates by the columns that decide, and the selection decides.
@@ -205,7 +274,9 @@ impl Service {
         let rows = DeletedRows::of(filter);
         let (mut candidates, mut params) = (Vec::new(), Vec::new());
         for (key, values) in rows.keys() {
-            if values.len() > IDS_MAX {
+            if values.len() > IDS_MAX
+                || values.iter().map(String::len).sum::<usize>() > ID_BYTES_MAX
+            {
                 candidates.push(format!("{} IS NOT NULL", key.name()));
             } else {
                 candidates.push(format!(

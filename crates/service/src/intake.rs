@@ -9,7 +9,7 @@ use bytes::Bytes;
 use uuid::Uuid;
 use watershed_access::{Access, Caller, Rates, Refusal};
 use watershed_actors::priority::{ORDINARY_BYTES_MAX, PRIORITY};
-use watershed_actors::{Appended, Permit, now_us};
+use watershed_actors::{Appended, IngestError, Permit, now_us};
 use watershed_memory::{BRIEF_WAIT, Purpose};
 use watershed_schema::limits::BATCH_BYTES_MAX;
 use watershed_schema::{Placeholders, TenantId};
@@ -22,6 +22,7 @@ use watershed_sources::{
 };
 
 use crate::Service;
+use crate::reserved::Reserved;
 
 /// Memory for the rows and the log entry of a request, as a multiple of its plain size.
 const DECODED_FACTOR: usize = 3;
@@ -216,12 +217,13 @@ impl Service {
             placeholders: limits.placeholders.clone(),
             ..Context::new(owner.clone(), now_us(), Uuid::now_v7().to_string())
         };
-        let redactions = Arc::clone(&limits.redactions);
+        let (redactions, reserved) = (Arc::clone(&limits.redactions), Reserved::of(caller));
         let decode = move || match format.decode(&body, &context) {
             Ok(mut decoded) => {
                 if let Some(redaction) = redactions.for_tenant(&context.tenant) {
                     decoded = redaction.apply(decoded);
                 }
+                decoded = reserved.apply(decoded);
                 let batches = decoded.batch.into_iter().chain(decoded.overflow).collect();
                 (
                     Ok((decoded.rejects, decoded.warnings, decoded.written)),
@@ -243,13 +245,12 @@ impl Service {
             }
             (output, batches)
         };
-        let stopping = || Refusal::Unavailable("the node is shutting down".to_owned());
-        let ingested = self
-            .parts
-            .node
-            .ingest(decode, permit)
-            .await
-            .ok_or_else(stopping)?;
+        let ingested = self.parts.node.ingest(decode, permit).await;
+        let ingested = ingested.map_err(|error| match error {
+            IngestError::Stopping => Refusal::unavailable(error),
+            // Senders do not repeat such a request.
+            IngestError::Panicked => Refusal::Internal(error.to_string()),
+        })?;
         let events = ingested.appended.events + ingested.appended.duplicates;
         let (rejects, warnings, written) = ingested
             .output

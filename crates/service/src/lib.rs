@@ -2,7 +2,7 @@
 //!
 //! **Invariant:** every operation takes the [`Caller`], checks its rights, gets the tenant from it,
 //! and fails with a [`Refusal`]. A protocol therefore only decodes and encodes. Dropping a future or
-//! a stream cancels its work.
+//! a stream cancels its work. Every request that reads or edits runs in [`Service::scoped`].
 #![expect(
     clippy::missing_errors_doc,
     reason = "every operation fails with a `Refusal`, whose variants are documented"
@@ -24,7 +24,9 @@ mod metrics;
 mod objects;
 mod panels;
 mod reader;
+mod reserved;
 mod ruler;
+mod scope;
 mod sql;
 mod status;
 mod subscriptions;
@@ -49,6 +51,7 @@ pub use hot_tier::ClusterShards;
 pub use intake::{Format, IntakeLimits, Receipt, Visitors};
 pub use log_patterns::LogPatterns;
 pub use panels::{PanelResult, PanelsRequest};
+pub use scope::to_json_within_limits;
 pub use sql::{Pieces, Prepared, Rows, Statement};
 pub use subscriptions::{LiveQuery, Subscriptions};
 pub use time_range::TimeRange;
@@ -61,7 +64,7 @@ pub use watershed_notify::Notifier;
 pub use watershed_query::postgres;
 pub use watershed_query::{
     Description, Encoder, FacetsRequest, FacetsResponse, JsonPathsRequest, Listing, Lookup, Param,
-    ParquetWriter, PlanBuilder, PromQuery, function_names,
+    ParquetWriter, PlanBuilder, PromQuery, function_names, request_threads,
 };
 pub use watershed_traces::Scope as SpanScope;
 pub use watershed_traces::figures::Report as ServiceReport;
@@ -83,6 +86,8 @@ pub struct Parts {
     pub streams: Streams,
     pub intake: IntakeLimits,
     pub notifier: Notifier,
+    /// The setting `alerts.paused`.
+    pub are_rules_paused: bool,
     /// Cancelled when the node starts to shut down.
     pub drain: CancellationToken,
 }
@@ -94,6 +99,7 @@ pub struct Service {
     /// That of the parts, or a variant of it for panels and rules.
     engine: Arc<Engine>,
     backups: Arc<Exporter>,
+    turns: Arc<scope::Turns>,
 }
 
 impl Service {
@@ -105,6 +111,7 @@ impl Service {
             engine: Arc::new(parts.engine.clone()),
             parts: Arc::new(parts),
             backups: Arc::new(backups),
+            turns: Arc::default(),
         }
     }
 

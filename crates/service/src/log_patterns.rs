@@ -78,13 +78,11 @@ impl Service {
         let mut rows: Vec<Row> = self.select(caller, statement(selection)).await?;
         let has_more = rows.len() > TEMPLATES_MAX;
         rows.truncate(TEMPLATES_MAX);
-        let merged = tokio::task::spawn_blocking(move || {
+        let mut patterns = watershed_memory::request::compute(|| {
             let templates = Vec::from_iter(rows.iter().map(|row| row.template.as_str()));
             let patterns = watershed_grouping::patterns(&templates).into_iter();
             Vec::from_iter(patterns.filter_map(|pattern| summary(pattern, &rows)))
         });
-        let failed = |error| Refusal::Internal(format!("patterns: {error}"));
-        let mut patterns = merged.await.map_err(failed)?;
         patterns.sort_by_key(|pattern| Reverse(pattern.count));
         let is_truncated = has_more || patterns.len() > PATTERNS_MAX;
         patterns.truncate(PATTERNS_MAX);
@@ -102,8 +100,8 @@ fn statement(selection: &Selection) -> String {
     format!(
         "SELECT template, sum(CASE WHEN bucket < 0 THEN 0 ELSE n END) AS count,
            sum(CASE WHEN bucket < 0 THEN n ELSE 0 END) AS previous_count,
-           array_slice(array_agg(DISTINCT CASE WHEN bucket >= 0 THEN log_level END), 1, 20) AS levels,
-           array_slice(array_sort(array_agg(DISTINCT CASE WHEN bucket >= 0 THEN service_name END),
+           array_slice(array_agg(DISTINCT CASE WHEN bucket >= 0 THEN left(log_level, 100) END), 1, 20) AS levels,
+           array_slice(array_sort(array_agg(DISTINCT CASE WHEN bucket >= 0 THEN left(service_name, 512) END),
              'ASC', 'NULLS LAST'), 1, {SERVICES_MAX}) AS services,
            left(min(CASE WHEN bucket >= 0 THEN example END), 1000) AS example, {} AS trend
          FROM (

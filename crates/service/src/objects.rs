@@ -54,7 +54,7 @@ pub(crate) fn ready_made(kind: &str, name: &str) -> Option<Object> {
     })
 }
 
-/// Checks a document in YAML or JSON, and returns the JSON that is stored.
+/// Checks the form of a document in YAML or JSON, and returns the JSON that is stored.
 fn checked(kind: &str, name: &str, value: Bytes) -> Result<Bytes, Invalid> {
     Ok(match kind {
         DASHBOARD => {
@@ -66,26 +66,13 @@ fn checked(kind: &str, name: &str, value: Bytes) -> Result<Bytes, Invalid> {
             dashboard.check().map(|()| to_json(&dashboard))?
         }
         SEARCH => to_json(&read::<SavedSearch>(&value)?),
-        SILENCE => {
-            let silence: Silence = read(&value)?;
-            silence.compile().map(|_| to_json(&silence))?
-        }
+        SILENCE => to_json(&read::<Silence>(&value)?),
         RULES => match read::<Group>(&value)? {
-            group if group.name == name => group.compile().map(|_| to_json(&group))?,
+            group if group.name == name => group.check().map(|()| to_json(&group))?,
             _ => return invalid("name: differs from that of the group"),
         },
         _ => value,
     })
-}
-
-/// Parses a client's document outside the threads that serve requests.
-pub(crate) async fn parse<T: Send + 'static>(
-    read: impl FnOnce() -> Result<T, Invalid> + Send + 'static,
-) -> Result<T, Refusal> {
-    let parsed = tokio::task::spawn_blocking(read).await;
-    parsed
-        .map_err(|error| Refusal::Internal(error.to_string()))?
-        .map_err(mistake)
 }
 
 impl Service {
@@ -97,12 +84,14 @@ impl Service {
     ) -> Result<PutObjectResponse, Refusal> {
         let tenant = caller.tenant_for(Access::Edit)?;
         let key = audited_key(caller, &tenant, &request.kind, &request.name)?;
-        let (kind, name) = (request.kind.clone(), request.name.clone());
-        let value = parse(move || checked(&kind, &name, request.value)).await?;
+        let value = checked(&request.kind, &request.name, request.value).map_err(mistake)?;
         let objects = self.parts.node.objects();
         if request.kind == RULES {
+            self.new_rules(&read(&value).map_err(mistake)?).await?;
             self.reserve_state(&tenant, &request.name).await?;
         } else if request.kind == SILENCE {
+            self.check_silence(&tenant, &request.name, read(&value).map_err(mistake)?)
+                .await?;
             self.drop_old_silences(&tenant).await?;
         }
         let put = objects.put(key, request.expected_version, value);

@@ -9,20 +9,26 @@ use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt as _};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
+use serde_json::value::RawValue;
 use watershed_access::{Access, Caller, Refusal};
-use watershed_memory::Purpose;
-use watershed_panels::{Display, Labels, Panel, QueryKind, at_most, check_variable};
+use watershed_memory::{Purpose, request};
+use watershed_panels::{Display, Labels, PANELS_MAX, Panel, QueryKind, check_variable, panel_list};
 use watershed_query::{Frame, is_by_bucket};
 
 use crate::objects::mistake;
-use crate::{Selection, Service, TimeRange};
-use series::{Series, Shape};
+use crate::{Selection, Service, TimeRange, to_json_within_limits};
+use series::{ROWS_MAX, Series, Shape};
+use table::Bounds;
 
-const PANELS_MAX: usize = 100;
 /// Half of the queries that the smallest node runs at once.
 const PANELS_AT_ONCE: usize = 4;
 const SERIES_MAX: usize = 200;
+const BOUNDS: Bounds = Bounds {
+    rows_max: ROWS_MAX,
+    series_max: SERIES_MAX,
+    label_bytes_max: usize::MAX,
+};
 const TABLE_ROWS_MAX: usize = 500;
 const BUCKETS_MAX: i64 = 150;
 const STEPS_S: [i64; 15] = [
@@ -37,7 +43,8 @@ const EVENT_COLUMNS: &str = "timestamp, _shard, _seq, event_type, service_name, 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct PanelsRequest {
-    #[schemars(length(max = PANELS_MAX))]
+    #[serde(deserialize_with = "panel_list")]
+    #[schemars(with = "Vec<Panel>", length(max = PANELS_MAX))]
     panels: Vec<Panel>,
     since: String,
     from: String,
@@ -74,7 +81,7 @@ struct Data {
     series: Vec<Series>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<Vec<serde_json::Map<String, Value>>>")]
-    rows: Option<Vec<Value>>,
+    rows: Option<Box<RawValue>>,
     /// The columns of `rows`, in their order.
     columns: Vec<String>,
     /// The search for all events behind the panel.
@@ -90,14 +97,13 @@ fn step_ms(length_ms: i64) -> i64 {
 }
 
 impl Service {
-    /// A line of JSON for each panel, a [`PanelResult`].
+    /// A line of JSON for each panel, a [`PanelResult`]. Each has the limits of a request.
     pub fn panels(
         &self,
         caller: Arc<Caller>,
         mut request: PanelsRequest,
     ) -> Result<BoxStream<'static, Bytes>, Refusal> {
         caller.tenant_for(Access::Query)?;
-        at_most("panels", request.panels.len(), "entries", PANELS_MAX).map_err(mistake)?;
         for (name, value) in &request.variables {
             check_variable(name, value, request.variables.len()).map_err(mistake)?;
         }
@@ -109,22 +115,28 @@ impl Service {
         )?;
         let Selection { from_us, to_us, .. } = Selection::new(String::new(), &range)?;
         let panels = std::mem::take(&mut request.panels);
-        let shared = Arc::new((self.clone(), caller, request));
+        let (service, shared) = (self.clone(), Arc::new((self.clone(), caller, request)));
         let run = move |(index, panel): (usize, Panel)| {
+            let line = move |data, error| {
+                let mut line = to_json_within_limits(&PanelResult { index, data, error })?;
+                line.push(b'\n');
+                Ok::<_, Refusal>(line)
+            };
             let shared = Arc::clone(&shared);
-            async move {
+            let work = Box::pin(async move {
                 let (service, caller, request) = &*shared;
                 let from_us = panel.range.map_or(from_us, |range| to_us - range.0 * 1000);
-                let found =
-                    Box::pin(service.panel(caller, &panel, request, (from_us, to_us))).await;
-                let line = json!(PanelResult {
-                    index,
-                    error: found.as_ref().err().map(Refusal::to_string),
-                    data: found.ok(),
-                });
-                service
-                    .memory()
-                    .charge(Purpose::Query, Bytes::from(format!("{line}\n")))
+                let found = Box::pin(service.panel(caller, &panel, request, (from_us, to_us)));
+                line(Some(found.await?), None)
+            });
+            let (done, memory) = (
+                service.scoped(Access::Query, work),
+                service.memory().clone(),
+            );
+            async move {
+                let failed = |refusal: Refusal| line(None, Some(refusal.to_string()));
+                let line = done.await.flatten().or_else(failed).unwrap_or_default();
+                memory.charge(Purpose::Query, line)
             }
         };
         Ok(stream::iter(panels.into_iter().enumerate())
@@ -150,7 +162,7 @@ impl Service {
             to_us,
             step_ms: step_ms(length_ms),
             variables: request.variables.clone(),
-            hidden_name: None,
+            hidden_names: &[],
         };
         let mut data = Data {
             from_ms: from_us / 1000,
@@ -197,10 +209,18 @@ impl Service {
             frame.from_us = data.partial_from_ms.map_or(from_us, |ms| ms * 1000 - 1);
         }
         let found = self
-            .series_of(caller, &panel.query, &frame, shape, &request.timezone)
+            .series_of(
+                caller,
+                &panel.query,
+                &frame,
+                shape,
+                BOUNDS,
+                &request.timezone,
+            )
             .await?;
         (data.series, data.step_ms, data.warnings) = (found.series, found.step_ms, found.warnings);
-        if data.series.len() > SERIES_MAX {
+        let count = data.series.len() + found.series_left_out;
+        if count > SERIES_MAX {
             let size = |series: &Series| {
                 series
                     .points
@@ -209,14 +229,14 @@ impl Service {
                     .sum::<f64>()
             };
             data.warnings.push(format!(
-                "only the largest {SERIES_MAX} of {} series are shown",
-                data.series.len()
+                "only the largest {SERIES_MAX} of {count} series are shown"
             ));
             data.series
                 .sort_by_cached_key(|series| std::cmp::Reverse(size(series).to_bits()));
             data.series.truncate(SERIES_MAX);
         }
         for series in &mut data.series {
+            request::check()?;
             series
                 .points
                 .retain(|(ms, _)| data.partial_from_ms.is_none_or(|cut| *ms >= cut));
@@ -234,21 +254,10 @@ impl Service {
         frame: Frame,
         mut data: Data,
     ) -> Result<Data, Refusal> {
-        let table = self
-            .framed_table(caller, sql, frame, TABLE_ROWS_MAX)
-            .await?;
-        data.warnings.extend(
-            table
-                .is_cut
-                .then(|| format!("only the first {} rows are shown", table.len())),
-        );
-        data.columns = table
-            .schema
-            .fields()
-            .iter()
-            .map(|field| field.name().clone())
-            .collect();
-        data.rows = Some(table.to_json()?);
+        let table = self.framed_json(caller, sql, frame, TABLE_ROWS_MAX).await?;
+        let warning = || format!("only the first {} rows are shown", table.rows);
+        data.warnings.extend(table.is_cut.then(warning));
+        (data.columns, data.rows) = (table.columns, Some(table.json));
         Ok(data)
     }
 }

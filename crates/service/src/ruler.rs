@@ -6,37 +6,38 @@
 
 mod group;
 mod jobs;
+mod output;
+mod tenant;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use tokio::sync::{Notify, Semaphore};
+use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 use watershed_cluster::ControlView;
+use watershed_query::request_threads;
 use watershed_schema::TenantId;
+use watershed_supervision::restarted;
 
 use crate::Service;
-use crate::alerts::now_ms;
+use crate::alerts::{Share, now_ms};
 use crate::objects::{RULE_STATE, RULES, SILENCE};
+use tenant::Tenant;
 
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 /// Rules have places of their own in the engine, so they take none from clients.
 const QUERIES_MAX: u16 = 16;
-
-/// The evaluations that one tenant runs at once. Slow rules wait only for each other.
-pub(crate) struct Lanes {
-    fast: Semaphore,
-    slow: Semaphore,
-}
 
 /// The state that a group's task shares with the scheduler.
 struct Signals {
     wake: Notify,
     /// The time of the group's earliest evaluation that is not done.
     due_ms: AtomicI64,
+    /// Its rules that fail or are behind.
+    unhealthy: AtomicUsize,
 }
 
 struct Task {
@@ -45,23 +46,29 @@ struct Task {
     versions: u64,
 }
 
-#[derive(Default)]
-struct Tenant {
-    lanes: Option<Arc<Lanes>>,
+struct Tasks {
+    tenant: Arc<Tenant>,
     groups: BTreeMap<String, Task>,
 }
 
 impl Service {
     /// Evaluates the rules of all tenants while this node leads the control group.
     pub async fn run_rules(&self) -> Infallible {
+        if self.parts.are_rules_paused {
+            tracing::warn!("this node evaluates no alert rules, because of alerts.paused");
+            return std::future::pending().await;
+        }
+        let shares = Share::new(self.memory());
         let service = self.with_engine(self.parts.engine.clone().with_concurrency(QUERIES_MAX));
         let (node, mut tenants, mut seen) =
-            (&self.parts.node, BTreeMap::<String, Tenant>::new(), None);
+            (&self.parts.node, BTreeMap::<String, Tasks>::new(), None);
         loop {
             tokio::time::sleep(LOOK_INTERVAL).await;
             let ((me, leader), view) = (node.me_and_committer(), node.cluster());
-            let tasks = tenants.values().flat_map(|one| one.groups.values());
-            let due_ms = tasks.map(|task| task.signals.due_ms.load(Relaxed)).min();
+            let tasks = || tenants.values().flat_map(|one| one.groups.values());
+            let unhealthy = tasks().map(|task| task.signals.unhealthy.load(Relaxed));
+            metrics::gauge!("watershed_rules_unhealthy").set(unhealthy.sum::<usize>() as f64);
+            let due_ms = tasks().map(|task| task.signals.due_ms.load(Relaxed)).min();
             let lag_ms = due_ms.map_or(0, |due_ms| (now_ms() - due_ms).max(0));
             metrics::gauge!("watershed_rule_lag_seconds")
                 .set(Duration::from_millis(lag_ms.unsigned_abs()));
@@ -74,18 +81,24 @@ impl Service {
                 .flat_map(|one| one.groups.values())
                 .any(|task| task.handle.is_finished());
             if seen.replace(view.objects.changes()) != seen || has_ended {
-                service.start_groups(&view, &mut tenants);
+                service.start_groups(&view, &shares, &mut tenants);
             }
         }
     }
 
     /// Starts a task for each group that has rules or a state, and wakes those whose inputs have changed.
-    fn start_groups(&self, view: &ControlView, tenants: &mut BTreeMap<String, Tenant>) {
+    fn start_groups(
+        &self,
+        view: &ControlView,
+        shares: &Share,
+        tenants: &mut BTreeMap<String, Tasks>,
+    ) {
         let (mut groups, mut silences) = (BTreeMap::<_, u64>::new(), BTreeMap::<_, u64>::new());
         for (tenant, object) in view.objects.all() {
             match object.kind.as_str() {
-                RULES => *groups.entry((tenant, &object.name)).or_default() ^= object.version,
-                RULE_STATE => *groups.entry((tenant, &object.name)).or_default() ^= 0,
+                RULES | RULE_STATE => {
+                    *groups.entry((tenant, &object.name)).or_default() ^= object.version;
+                }
                 SILENCE => *silences.entry(tenant).or_default() ^= object.version,
                 _ => {}
             }
@@ -98,27 +111,23 @@ impl Service {
             let Ok(id) = TenantId::new(tenant) else {
                 continue;
             };
-            let Tenant { lanes, groups } = tenants.entry(tenant.to_owned()).or_default();
-            let lanes = lanes.get_or_insert_with(|| {
-                Arc::new(Lanes {
-                    fast: Semaphore::new(2),
-                    slow: Semaphore::new(1),
-                })
+            let tasks = tenants.entry(tenant.to_owned()).or_insert_with(|| Tasks {
+                tenant: Arc::new(Tenant::new(id, shares.beside())),
+                groups: BTreeMap::new(),
             });
-            let task = groups.entry(name.clone()).or_insert_with(|| {
+            let task = tasks.groups.entry(name.clone()).or_insert_with(|| {
                 let signals = Arc::new(Signals {
                     wake: Notify::new(),
                     due_ms: AtomicI64::new(i64::MAX),
+                    unhealthy: AtomicUsize::new(0),
                 });
-                let run = group::run(
-                    self.clone(),
-                    id,
-                    name.clone(),
-                    Arc::clone(lanes),
-                    Arc::clone(&signals),
-                );
+                let (service, name) = (self.clone(), name.clone());
+                let (tenant, own) = (Arc::clone(&tasks.tenant), Arc::clone(&signals));
+                let run =
+                    move || group::run(service.clone(), tenant.clone(), name.clone(), own.clone());
+                let task = request_threads().spawn(restarted("rule-group", run));
                 Task {
-                    handle: AbortOnDropHandle::new(tokio::spawn(run)),
+                    handle: AbortOnDropHandle::new(task),
                     signals,
                     versions: 0,
                 }

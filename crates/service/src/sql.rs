@@ -7,8 +7,10 @@ use arrow::datatypes::SchemaRef;
 use bytes::Bytes;
 use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use watershed_access::{Caller, Refusal};
+use watershed_memory::request;
 use watershed_query::{
-    Description, Encoder, Engine, Param, PlanBuilder, PlanQuery, QueryError, SqlQuery, postgres,
+    Description, Encoder, Engine, Param, PlanBuilder, PlanQuery, QueryError, SqlQuery, batch_bytes,
+    postgres,
 };
 
 use crate::Service;
@@ -46,9 +48,10 @@ impl Rows {
         let failures = Failures::of(caller);
         let failed = move |error| failures.query(&error);
         let rows = result.map_err(failed)?;
+        let adopt = |batch: &RecordBatch| request::adopt(batch_bytes(batch));
         Ok(Self {
             schema: rows.schema,
-            batches: rows.batches.map_err(failed).boxed(),
+            batches: rows.batches.inspect_ok(adopt).map_err(failed).boxed(),
         })
     }
 }

@@ -72,6 +72,7 @@ async fn start(dir: &std::path::Path) -> Service {
             placeholders: Default::default(),
         },
         notifier: Notifier::new(BTreeMap::new(), None, ""),
+        are_rules_paused: false,
         lake: None,
         is_lake_new: false,
         node,

@@ -32,9 +32,7 @@ impl Service {
     pub async fn service_figures(&self, caller: &Caller, scope: Scope) -> Result<Bytes, Refusal> {
         let mut reading = Reading::new(self, caller);
         let bins = reading.table(Some(figures::sql(&scope))).await?;
-        reading
-            .respond(move || json(&Report::of(&scope, &bins).map_err(refusal)?))
-            .await
+        reading.respond(move || json(&Report::of(&scope, &bins).map_err(refusal)?))
     }
 
     /// The calls between services, as JSON.
@@ -52,7 +50,7 @@ impl Service {
         let mut reading = Reading::new(self, caller);
         let sample = Sample::of(&reading.table(Some(Sample::count_sql(&scope))).await?);
         let spans = reading.table(Some(sample.sql(&scope))).await?;
-        reading.respond(move || encode(sample.map(&spans))).await
+        reading.respond(move || encode(sample.map(&spans)))
     }
 
     /// The newest or slowest traces, as JSON.
@@ -73,7 +71,7 @@ impl Service {
             listing.finish(&mut traces, &spans);
             json(&traces)
         };
-        reading.respond(finish).await
+        reading.respond(finish)
     }
 
     /// A trace as a tree in JSON. Each row has these columns of its event.
@@ -97,8 +95,6 @@ impl Service {
             )));
         }
         let count = columns.len();
-        reading
-            .respond(move || tree::to_json(&events, count).map_err(refusal))
-            .await
+        reading.respond(move || tree::to_json(&events, count).map_err(refusal))
     }
 }

@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use watershed_access::{Caller, Refusal};
+use watershed_memory::request;
 
 use crate::{Service, Statement, TimeRange};
 
@@ -135,6 +136,7 @@ impl Service {
         let mut batches = self.execute(caller, statement).await?.batches;
         let mut rows = Vec::new();
         while let Some(batch) = batches.try_next().await? {
+            request::check()?;
             let mut json = ArrayWriter::new(Vec::new());
             let written = json.write(&batch).and_then(|()| json.finish());
             written.map_err(|error| failed(&error))?;

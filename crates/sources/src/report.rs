@@ -1,7 +1,7 @@
 //! The output of every transformer: events, rejected records and warnings, or an error.
 
 use watershed_schema::wire::Malformed;
-use watershed_schema::{BatchError, EventBatch};
+use watershed_schema::{BatchError, EventBatch, Row};
 
 /// The field that makes a record invalid, and the reason.
 pub(crate) type Fault = (&'static str, String);
@@ -219,6 +219,39 @@ pub struct Transformed {
 }
 
 impl Transformed {
+    /// Rejects the events for which `fault` returns a field and a reason. It sees only the batches
+    /// that `is_suspect` accepts.
+    #[must_use]
+    pub fn rejecting(
+        self,
+        is_suspect: impl Fn(&EventBatch) -> bool,
+        mut fault: impl FnMut(Row<'_>) -> Option<(&'static str, String)>,
+    ) -> Self {
+        let (mut rejects, mut kept, mut first) = (self.rejects, Vec::new(), 0);
+        for batch in self.batch.into_iter().chain(self.overflow) {
+            let (rows, mut faults) = (batch.len(), Vec::new());
+            if is_suspect(&batch) {
+                faults.extend(batch.rows().map(&mut fault));
+            }
+            if faults.iter().all(Option::is_none) {
+                kept.push(batch);
+            } else {
+                let valid = Vec::from_iter((0..rows).filter(|at| faults[*at].is_none()));
+                kept.extend(batch.select(&valid));
+            }
+            for (fault, index) in faults.into_iter().zip(first..) {
+                fault
+                    .into_iter()
+                    .for_each(|fault| rejects.add(index, fault));
+            }
+            first += rows as u64;
+        }
+        Self {
+            written: self.written,
+            ..Self::new(kept, rejects, self.warnings)
+        }
+    }
+
     pub(crate) fn new(batches: Vec<EventBatch>, rejects: Rejects, warnings: Warnings) -> Self {
         let mut batches = batches.into_iter();
         Self {

@@ -3,6 +3,7 @@
 use serde_json::json;
 use watershed_test_support::assert_contains;
 use watershed_tests::ports::free_port;
+use watershed_tests::until;
 
 use crate::alerts::node::{Node, group, leak, now_ms, parsed, transitions};
 use crate::alerts::programs::{Receiver, tanks};
@@ -180,5 +181,112 @@ async fn tenants_reach_only_their_own_destinations() {
         let all = receiver.received(name).into_iter();
         let tenants = all.map(|mut one| one["body"]["commonLabels"]["watershed_tenant"].take());
         assert_eq!(Vec::from_iter(tenants), [tenant]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn refused_recipients_block_no_other() {
+    let receiver = Receiver::start();
+    let settings = format!(
+        "[alerts]\nsmtp_url = 'smtp+plain://{}'\nsmtp_from = 'alerts@shop.example'\n\
+         destinations.mail = {{ email = ['ann@a.example', 'gone@a.example', 'greylisted@a.example', 'bob@a.example'], default = true }}",
+        receiver.address("plain")
+    );
+    let node = Node::start(&settings).await;
+    node.apply(&group("tanks", &[leak("Leak", json!({}))]))
+        .await;
+    node.toggle(&["a"]).await;
+    node.rule("Leak", |rule| {
+        rule.warnings.concat().contains("refuses 1 of 4 recipients")
+    })
+    .await;
+    assert_eq!(receiver.nth("mail", 1).await["greeting"], "shop.example");
+    let recipients = receiver
+        .received("mail")
+        .into_iter()
+        .map(|mut mail| mail["recipients"].take());
+    let expected = [
+        json!(["ann@a.example", "bob@a.example"]),
+        json!(["greylisted@a.example"]),
+    ];
+    assert_eq!(Vec::from_iter(recipients), expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn chats_get_short_messages_and_their_pause_holds_for_all_rules() {
+    let receiver = Receiver::start();
+    let url = receiver.url("limited");
+    let node = Node::start(&format!(
+        "alerts.destinations.chat = {{ slack = '{url}', default = true }}"
+    ))
+    .await;
+    let tanks = Vec::from_iter((0..12).map(|tank| format!("{tank}{}", "&".repeat(40 * tank))));
+    node.toggle(&Vec::from_iter(tanks.iter().map(String::as_str)))
+        .await;
+    let more = json!({ "annotations": { "summary": "{{ $labels.resource_id }} leaks" } });
+    let rules = ["One", "Two", "Three"].map(|name| leak(name, more.clone()));
+    node.apply(&group("tanks", &rules)).await;
+    receiver.nth("limited", 3).await;
+    let all = receiver.received("limited");
+    let seconds = |at: usize| all[at]["seconds"].as_f64().unwrap();
+    assert!(seconds(1) - seconds(0) >= 4.0, "{all:?}");
+    for text in all.iter().map(|one| one["body"]["text"].as_str().unwrap()) {
+        assert!(text.len() <= 2_000 && text.ends_with(" more"), "{text}");
+        assert_contains(text, "resource_id: 0");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn failing_rule_is_an_alert_for_its_destinations() {
+    let receiver = Receiver::start();
+    let node = Node::start(&format!(
+        "alerts.destinations.hook.webhook = '{}'",
+        receiver.url("hook")
+    ))
+    .await;
+    let sql = "SELECT 1 / (1 - count(*) % 2) AS value FROM events";
+    let rule = json!({ "alert": "Divides", "sql": sql, "window": "1h", "above": 5, "notify": "hook", "labels": { "team": "water" } });
+    node.apply(&group("tanks", &[rule])).await;
+    for (index, status, unhealthy) in [(0, "firing", 1.0), (1, "resolved", 0.0)] {
+        node.toggle(&["a"]).await;
+        let alert = receiver.nth("hook", index).await["body"]["alerts"][0].take();
+        let labels = json!({ "alertname": "RuleUnhealthy", "group": "tanks", "rule": "Divides", "team": "water", "watershed_tenant": "default" });
+        assert_eq!(
+            (&alert["status"], &alert["labels"]),
+            (&json!(status), &labels)
+        );
+        assert_contains(&alert["annotations"]["summary"].to_string(), "by zero");
+        until("the metric", async || {
+            node.server.metric("watershed_rules_unhealthy") == unhealthy
+        })
+        .await;
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn rule_that_falls_behind_is_an_alert_for_its_destinations() {
+        let receiver = Receiver::start();
+        let hook = format!(
+            "alerts.destinations.hook = {{ webhook = '{}', default = true }}",
+            receiver.url("hook")
+        );
+        let node = Node::start(&format!("query_deadline = '10m'\n{hook}")).await;
+        node.toggle(&["a"]).await;
+        let sql = "SELECT max(levenshtein(repeat(id, 90000), repeat(event_name, 90000))) AS value FROM events";
+        node.apply(&group(
+            "tanks",
+            &[json!({ "alert": "Endless", "sql": sql, "window": "1h" })],
+        ))
+        .await;
+        until("it is late", async || {
+            node.server.metric("watershed_rule_lag_seconds") > 40.0
+        })
+        .await;
+        let body = receiver.nth("hook", 0).await["body"].take();
+        assert_eq!(body["commonLabels"]["rule"], "Endless");
+        assert_contains(&body["commonAnnotations"].to_string(), "behind");
     }
 }

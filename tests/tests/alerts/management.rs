@@ -17,7 +17,7 @@ groups:
         by: service
         window: 10m
         annotations:
-          summary: '{{ query \"up\" }}'
+          summary: '{{ template \"up\" }}'
 ";
 
 /// Members of a rule, and a part of the error.
@@ -96,6 +96,30 @@ async fn commands_test_apply_list_and_delete() {
     assert_contains(&run(&["delete", "shop/eu west"], 1).1, "shop/eu west");
     std::fs::write(path, FILE.replace("window", "widow")).unwrap();
     assert_contains(&run(&["apply", path], 1).1, "widow");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn applying_files_removes_no_rule_silently() {
+    let node = Node::start("").await;
+    let [disk, db] = ["disk", "db"].map(|name| {
+        let path = node.dir.path().join(format!("{name}.yml"));
+        let rule = json!({ "alert": format!("{name}Down"), "expr": "up == 0" });
+        std::fs::write(&path, group("default", &[rule])).unwrap();
+        path.to_str().unwrap().to_owned()
+    });
+    let apply = |files: &[&str]| {
+        let (_, output) = node.server.cli(&[&["alerts", "apply"], files].concat());
+        (
+            output.status.success(),
+            String::from_utf8(output.stderr).unwrap(),
+        )
+    };
+    let (is_stored, notes) = apply(&[&disk, &db]);
+    assert!(!is_stored);
+    assert_contains(&notes, &format!("\"default\" is in {disk} and in {db}"));
+    assert_eq!(node.client.alerts().list().await.unwrap().groups, []);
+    assert!(!apply(&[&disk]).1.contains("removed"));
+    assert_contains(&apply(&[&db]).1, "these rules are removed: diskDown");
 }
 
 #[tokio::test(flavor = "multi_thread")]

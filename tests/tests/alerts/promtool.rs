@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use watershed_tests::until;
 
 use crate::alerts::node::{
-    Labels, Node, STALE, group, labels, now_ms, parsed, series, states, time, transitions, with,
-    write,
+    Labels, Node, STALE, group, labels, leak, now_ms, parsed, series, states, time, transitions,
+    with, write,
 };
 use crate::alerts::programs::program;
 
@@ -235,6 +235,13 @@ async fn templates_agree() {
         "{{ with $labels.host -}} on {{ . }} {{- end }}{{ with $labels.missing }} {{ . }}{{ else }} only{{ end }}",
         "{{ reReplaceAll \"(.*):(.*)\" \"${2} of $1\" $labels.host }}",
         "a {{- if and (lt 1.0 $value) (ne $labels.host \"\") }} big {{ else if eq $value 0.0 -}} zero {{- else }} other{{ end }}",
+        "{{ $externalLabels.cluster }}{{ $externalLabels }} {{ if gt $value 1.0 }}above{{ end }}{{/* a comment */}}",
+        "{{ $host := $labels.host }}{{ if match \":1.$\" $host }}{{ $host = \"late\" }}{{ end }}{{ $host | urlquery }}",
+        "{{ range $name, $text := $labels }}{{ $name }}={{ len $text }}, {{ else }}none{{ end }}",
+        "{{ with printf \"count(level{host=%q})\" $labels.host | query }}{{ . | first | value | humanize }}{{ end }}",
+        "{{ range $at, $one := query \"level{host=~'.*:1.'}\" | sortByLabel \"host\" }}{{ $at }} {{ .Labels.host }} {{ $one.Value }}; {{ end }}",
+        "{{ (index (query \"vector(2)\") 0).Value }} {{ query \"level{host='db one:3'}\" | first | label \"host\" }} {{ with query \"missing\" }}x{{ else with $.Labels.host }}{{ . }}{{ end }}",
+        "{{ stripDomain \"a.b.c:80\" }} {{ stripDomain \"10.0.0.1:80\" }} {{ parseDuration \"1h30m\" }} {{ slice $labels.host 0 2 | safeHtml }} {{ print 1 2 \"a\" 3 }}",
     ];
     let values = [
         0.0,
@@ -340,6 +347,35 @@ async fn recorded_series_feed_later_rules_and_end() {
         ["firing", "resolved"]
     );
     until("the series ends", async || recorded().await.is_empty()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn alerts_are_series_that_only_promql_sees() {
+    let node = Node::start("").await;
+    let rules = [
+        leak("Leak", json!({ "labels": { "severity": "page" } })),
+        leak("Late", json!({ "for": "1h" })),
+        json!({ "alert": "Both", "expr": "count(ALERTS{resource_id='a'}) == 2" }),
+        json!({ "alert": "Echo", "search": "event_type:metric" }),
+    ];
+    node.apply(&group("tanks", &rules)).await;
+    node.toggle(&["a"]).await;
+    node.becomes("Both", "firing").await;
+    let series = || {
+        let mut found =
+            parsed(&node.get("/prometheus/api/v1/query?query=ALERTS%7Bresource_id=%27a%27%7D"));
+        let all = found["data"]["result"].as_array_mut().unwrap().iter_mut();
+        Value::from_iter(all.map(|one| json!([one["metric"].take(), one["value"][1]])))
+    };
+    let expected = json!([
+        [{ "__name__": "ALERTS", "alertname": "Late", "alertstate": "pending", "resource_id": "a" }, "1"],
+        [{ "__name__": "ALERTS", "alertname": "Leak", "alertstate": "firing", "resource_id": "a", "severity": "page" }, "1"],
+    ]);
+    assert_eq!(series(), expected);
+    node.toggle(&["a"]).await;
+    node.becomes("Both", "inactive").await;
+    assert_eq!(series(), json!([]));
+    assert!((transitions(&node.client).await.iter()).all(|one| one.rule != "Echo"));
 }
 
 mod long {

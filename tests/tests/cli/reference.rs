@@ -128,6 +128,7 @@ fn metrics_page_is_current_and_complete() {
         "crates/streams/src",
         "crates/query/src",
         "crates/actors/src",
+        "crates/supervision/src",
         "crates/lake/src/cache.rs",
         "crates/lake/src/cache",
         "crates/lake/src/maintenance",

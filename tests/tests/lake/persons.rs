@@ -143,7 +143,7 @@ async fn links_are_in_the_lake_and_in_backups() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn settings_name_the_placeholders_and_limit_the_links() {
+async fn settings_name_the_placeholders_and_links_beyond_their_limit_are_joined() {
     let node = People::start(&["persons.placeholders=u1"]);
     send_example(&node.server, "default");
     let client = node.client("default").await;
@@ -151,8 +151,11 @@ async fn settings_name_the_placeholders_and_limit_the_links() {
     assert_eq!(texts(&client, persons).await, ["a2", "null", "u2"]);
 
     let node = node.restart(&["persons.link_memory=10B"], |_| {});
-    let refused = funnel(&node.server, "").to_string();
-    assert!(refused.contains("persons.link_memory"), "{refused}");
+    let client = node.client("default").await;
+    assert_eq!(texts(&client, PERSONS).await, RESOLVED);
+    assert_eq!(texts(&client, persons).await, ["a3", "a4", "u1", "u2"]);
+    assert_eq!(funnel(&node.server, ""), json!([2, 1]));
+    assert!(node.server.log().contains("persons.link_memory"));
     assert_eq!(funnel(&node.server, "unlinked"), json!([3, 1]));
 }
 

@@ -40,6 +40,7 @@ const NEED_POSTGRESQL: &str = "test(#access::channel_binding::*) | test(#senders
     | test(#ingest::long::shop::*) | test(#ingest::long::debezium::*) | test(#ingest::postgres::*)
     | test(#ingest::pump::*) | test(#reading::postgres::*)
     | test(=console::connect) | test(=console::long::shop)
+    | test(=limits::requests::postgres_inserts_no_more_than_its_limit)
     | test(=access::tls::pump_follows_sslmode_and_sends_with_key_over_tls)";
 const NEED_JAVA: &str = "test(#ingest::long::debezium::*) | test(#ingest::long::debezium_mysql::*)
     | test(=senders::databases::long::debezium_values_look_as_in_the_database)";

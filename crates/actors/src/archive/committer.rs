@@ -19,9 +19,10 @@ use watershed_schema::proto::{
 };
 use watershed_schema::{NodeId, Seq, ShardId};
 
-use super::ArchiverHandle;
 use super::maintenance::Kind;
+use super::{ArchiverHandle, alert_states};
 use crate::Method;
+use crate::objects::ObjectLog;
 use crate::route::RequestError;
 
 /// A round of maintenance has its own deadline; there may be many.
@@ -263,6 +264,9 @@ impl ArchiverHandle {
         &self,
         delete_filter: PeerDeleteFilter,
     ) -> Result<Vec<UpkeepStep>, MaintenanceError> {
+        let objects = ObjectLog::new(self.control.clone());
+        let held = alert_states::hold(&objects, &delete_filter).await;
+        held.map_err(|error| MaintenanceError::Failed(format!("{error}: nothing is deleted")))?;
         let wanted = self.tails().await?;
         let refused = self.stage_elsewhere().await;
         if !self.flush().await {

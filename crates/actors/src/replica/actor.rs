@@ -14,6 +14,7 @@ use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use watershed_cluster::{Group, GroupError};
 use watershed_schema::limits::ENTRY_COALESCED_BYTES_MAX;
 use watershed_schema::{EntryKind, EventBatch, NodeId, ShardId, Term, proto};
+use watershed_supervision::essential;
 
 use super::dedupe::{Dedupe, tick_interval};
 use super::error::AppendError;
@@ -125,6 +126,7 @@ impl Actor for ShardActor {
         message: ShardMessage,
         state: &mut ShardState,
     ) -> Result<(), ActorProcessingErr> {
+        watershed_supervision::inject("shard");
         match message {
             ShardMessage::Append {
                 batch,
@@ -149,7 +151,7 @@ impl ShardState {
     /// Waits until this node leads, then until everything committed before is applied here.
     fn confirm(&self, myself: ActorRef<ShardMessage>) {
         let (group, me) = (self.group.clone(), self.me);
-        tokio::spawn(async move {
+        tokio::spawn(essential("shard", async move {
             let mut leader = group.watch_leader();
             let term = loop {
                 let now = leader.current();
@@ -172,7 +174,7 @@ impl ShardState {
                 tokio::time::sleep(std::time::Duration::from_millis(50)).await;
             }
             drop(myself.cast(message));
-        });
+        }));
     }
 
     /// Ages the remembered ids if senders could retry since the last tick. A lost tick only keeps them longer.
@@ -270,7 +272,7 @@ impl ShardState {
 
     fn propose(&self, batches: Vec<Hashed>, waiting: Vec<Waiting>, myself: ActorRef<ShardMessage>) {
         let (group, committed, term) = (self.group.clone(), Arc::clone(&self.committed), self.term);
-        tokio::spawn(async move {
+        tokio::spawn(essential("shard", async move {
             let append = proto::LogAppend {
                 batches: batches.iter().map(|(batch, _)| batch.seal()).collect(),
             };
@@ -281,7 +283,7 @@ impl ShardState {
                 .await
                 .map(drop);
             drop(myself.cast(ShardMessage::Proposed { waiting, result }));
-        });
+        }));
     }
 
     fn answer(

@@ -9,6 +9,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::sleep;
 use watershed_schema::{Positions, Seq};
+use watershed_supervision::essential;
 
 use crate::replica::ReadError;
 
@@ -54,7 +55,9 @@ impl Mirror {
         let receiver = self.positions.subscribe();
         if !self.is_polling.swap(true, Ordering::SeqCst) {
             let mirror = Arc::clone(self);
-            tokio::spawn(async move { mirror.follow(poll).await });
+            tokio::spawn(essential("subscriber-hub", async move {
+                mirror.follow(poll).await;
+            }));
         }
         receiver
     }

@@ -15,6 +15,7 @@ use ractor::rpc::CallResult;
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, RpcReplyPort};
 use tokio::sync::oneshot;
 use watershed_schema::{EventBatch, Seq, ShardId, TenantId};
+use watershed_supervision::essential;
 
 use super::Cursor;
 use super::filter::Filter;
@@ -164,6 +165,7 @@ impl Actor for HubActor {
         message: HubMessage,
         state: &mut State,
     ) -> Result<(), ActorProcessingErr> {
+        watershed_supervision::inject("subscriber-hub");
         match message {
             HubMessage::Sleep(id, sleeper, reply) => {
                 drop(reply.send(state.sleep(id, sleeper, &me)));
@@ -208,13 +210,14 @@ impl State {
                     sleepers: 1,
                 },
             );
-            tokio::spawn(
+            tokio::spawn(essential(
+                "subscriber-hub",
                 Watch {
                     shard: shard.clone(),
                     hub: me.clone(),
                 }
                 .run(cursor.next),
-            );
+            ));
         }
     }
 

@@ -18,6 +18,7 @@ use tokio_util::task::AbortOnDropHandle;
 use watershed_hot::ScanRequest;
 use watershed_memory::{MemoryBudget, Purpose, Reservation};
 use watershed_schema::{EventBatch, Seq, ShardId, TenantId};
+use watershed_supervision::essential;
 
 use crate::replica::{Page, ReadError};
 use crate::shard::ShardHandle;
@@ -192,7 +193,7 @@ impl Pages {
             cache.remove_oldest_quarter();
         }
         if !std::mem::replace(&mut cache.is_expiring, true) {
-            tokio::spawn(self.clone().expire());
+            tokio::spawn(essential("subscriber-hub", self.clone().expire()));
         }
         Ok(first)
     }

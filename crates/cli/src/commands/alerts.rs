@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
+use serde::Deserialize;
 use watershed_panels::rfc3339;
 use watershed_schema::proto::{TestRulesRequest, TestRulesResponse};
 
@@ -74,6 +75,35 @@ fn labels(labels: &BTreeMap<String, String>) -> String {
     Vec::from_iter(own.map(|(name, value)| format!("{name}={value}"))).join(", ")
 }
 
+/// The names of a file's groups. The node checks the rest.
+#[derive(Deserialize)]
+struct Names {
+    groups: Vec<Name>,
+}
+
+#[derive(Deserialize)]
+struct Name {
+    name: String,
+}
+
+/// In Prometheus a name is unique only within its file, but here the second group would replace the first.
+fn check_group_names(files: &[PathBuf], texts: &[String]) -> Result<(), Failure> {
+    let mut seen = BTreeMap::new();
+    for (at, text) in texts.iter().enumerate() {
+        let names = watershed_panels::read::<Names>(text.as_bytes());
+        for Name { name } in names.into_iter().flat_map(|names| names.groups) {
+            if let Some(first) = seen.insert(name.clone(), at).filter(|first| *first != at) {
+                let [first, second] = [first, at].map(|at| files[at].display());
+                return Err(anyhow::anyhow!(
+                    "the group {name:?} is in {first} and in {second}, and one would replace the other: rename one; nothing was stored"
+                )
+                .into());
+            }
+        }
+    }
+    Ok(())
+}
+
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     match flags.action {
         Action::List { layout, target } => {
@@ -106,6 +136,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
                 .iter()
                 .map(|path| read_document(path))
                 .collect::<Result<Vec<_>, _>>()?;
+            check_group_names(&files, &texts)?;
             let alerts = target.connect().await?.alerts();
             for text in texts {
                 let response = alerts.apply(&text).await?;

@@ -67,8 +67,13 @@ fn announce(started: &Started) {
 }
 
 /// Fail points simulate a crash: a panic in one ends the process at once, without cleaning up.
+/// Only the panics that are injected into supervised tasks unwind.
 #[cfg(feature = "failpoints")]
 fn failpoints() -> watershed_node::FailScenario {
-    std::panic::set_hook(Box::new(|_| std::process::abort()));
+    std::panic::set_hook(Box::new(|panic| {
+        if !(panic.payload_as_str()).is_some_and(|text| text.starts_with("injected panic")) {
+            std::process::abort();
+        }
+    }));
     watershed_node::fail_points()
 }

@@ -18,6 +18,7 @@ use watershed_cluster::{Call, RaftCall, TransportError};
 use watershed_peer::limits::URGENT_BYTES_MAX;
 use watershed_peer::{CallError, Fabric, Request};
 use watershed_schema::{GroupId, NodeId};
+use watershed_supervision::essential;
 
 /// Kind of a call with heartbeats.
 pub(super) const BEATS: u8 = 102;
@@ -97,7 +98,7 @@ impl Beats {
             waiting.len() == 1
         };
         if is_first {
-            tokio::spawn(Arc::clone(self).gather(to));
+            tokio::spawn(essential("peer", Arc::clone(self).gather(to)));
         }
         answered.await.unwrap_or_else(|_gone| {
             Err(TransportError::Unknown(

@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use watershed_peer::{DialError, Fabric, RefusalCode};
+use watershed_supervision::essential;
 
 use super::presence::Presence;
 
@@ -29,7 +30,7 @@ pub(super) async fn dial(
     for address in addresses {
         let (fabric, presence, done) = (Arc::clone(fabric), presence.clone(), done.clone());
         let mut tx = Some(tx.clone());
-        tokio::spawn(async move {
+        tokio::spawn(essential("peer", async move {
             while tx.is_some() || !done.is_cancelled() {
                 let dialled = fabric.dial_seed(&address).await;
                 let error = dialled.as_ref().err();
@@ -46,7 +47,7 @@ pub(super) async fn dial(
                     tokio::time::sleep(REDIAL).await;
                 }
             }
-        });
+        }));
     }
     drop(tx);
     let mut foreign = Ok(());

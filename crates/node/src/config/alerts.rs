@@ -13,6 +13,8 @@ use super::DurationSetting;
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct AlertsConfig {
+    /// Evaluates no rules and sends no notifications. Rules can still be listed, changed and deleted.
+    pub paused: bool,
     /// Base URLs of Alertmanagers. Each gets all alerts of all tenants.
     pub alertmanagers: Vec<Secret>,
     /// The address under which people reach the HTTP port, for links. Empty: `http_addr`.
@@ -46,6 +48,7 @@ pub struct DestinationConfig {
 impl Default for AlertsConfig {
     fn default() -> Self {
         Self {
+            paused: false,
             alertmanagers: Vec::new(),
             external_url: String::new(),
             repeat_interval: DurationSetting::from_secs(4 * 3600),

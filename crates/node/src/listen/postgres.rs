@@ -47,7 +47,9 @@ impl Acceptor {
                     () = this.supervise(&activity) => {}
                 }
             };
-            (self.tasks).spawn(self.abort.child_token().run_until_cancelled_owned(serving));
+            // This protocol only reads, and its messages are parsed in the task of their connection.
+            let serving = self.abort.child_token().run_until_cancelled_owned(serving);
+            (self.tasks).spawn_on(serving, watershed_service::request_threads());
         }
     }
 

@@ -69,7 +69,9 @@ impl Registry {
             open: Mutex::default(),
             warned_at: Mutex::default(),
         });
-        tokio::spawn(sweep_until_dropped(Arc::downgrade(&registry), stopping));
+        let weak = Arc::downgrade(&registry);
+        let sweep = move || sweep_until_dropped(weak.clone(), stopping.clone());
+        tokio::spawn(watershed_supervision::restarted("connection-sweep", sweep));
         registry
     }
 

@@ -19,11 +19,6 @@ use super::activity::{Activity, Unread};
 const REQUEST_BYTES: usize = 4 << 10;
 /// Larger chunks are passed on in parts, so that a client that reads slowly shows progress.
 const CHUNK_BYTES_MAX: usize = 128 << 10;
-const STREAM_PATHS: [&str; 3] = [
-    "/v1/stream",
-    "/watershed.v1.SubscribeService/",
-    "/watershed.v1.QueryService/Live",
-];
 
 /// A request in progress.
 pub(super) struct InProgress {
@@ -36,7 +31,7 @@ pub(super) struct InProgress {
 
 impl InProgress {
     pub(super) fn begin(activity: &Arc<Activity>, path: &str, memory: &MemoryBudget) -> Self {
-        let is_stream = STREAM_PATHS.iter().any(|prefix| path.starts_with(prefix));
+        let is_stream = watershed_protocols::is_stream(path);
         let mut state = activity.state.lock();
         state.requests += 1;
         state.requests_total += 1;

@@ -217,6 +217,11 @@ impl Endpoint {
         }
     }
 
+    /// Ingest and streams have limits of their own, and administration must not wait for tenants.
+    pub(super) fn is_scoped(&self) -> bool {
+        matches!(self.access, Query | Edit | Catalog) && !is_stream(self.path)
+    }
+
     /// Whether this entry is the one for a request with this method.
     pub(super) fn takes(&self, method: &Method) -> bool {
         match self.method {
@@ -226,6 +231,17 @@ impl Endpoint {
             own => own == method.as_str(),
         }
     }
+}
+
+/// Whether a path is that of a subscription or a live query.
+#[must_use]
+pub fn is_stream(path: &str) -> bool {
+    let prefixes = [
+        "/v1/stream",
+        "/watershed.v1.SubscribeService/",
+        "/watershed.v1.QueryService/Live",
+    ];
+    prefixes.iter().any(|prefix| path.starts_with(prefix))
 }
 
 fn all() -> impl Iterator<Item = Endpoint> {

@@ -4,7 +4,6 @@
 use std::convert::Infallible;
 use std::marker::PhantomData;
 
-use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use axum::response::sse::{Event, Sse};
@@ -24,6 +23,7 @@ use super::answer::{EVENTS, Failure};
 use super::openapi::{Draft, Part, Route, post, tagged};
 use super::typed::{ApiError, JsonBody, Typed};
 use super::{Authenticated, Context, answer};
+use crate::http::answer::Json;
 
 const ABOUT: &str = "Without a range, it covers all time (`docs/analytics.md`). With \
     `Accept: text/event-stream`, the events `progress` come first, and then `answer` or `error`.";

@@ -1,13 +1,13 @@
 //! HTTP responses and refusals.
 
 use axum::body::Body;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use http::header::{CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderName, HeaderValue, StatusCode};
 use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::Value;
 use watershed_access::{Refusal, Spent};
+use watershed_service::to_json_within_limits;
 
 use crate::codes;
 
@@ -43,8 +43,20 @@ pub(super) fn respond(status: StatusCode, kind: &'static str, body: impl Into<Bo
     response
 }
 
-pub(super) fn json(status: StatusCode, body: &Value) -> Response {
-    respond(status, JSON, body.to_string())
+pub(super) fn json(status: StatusCode, body: &impl Serialize) -> Response {
+    match to_json_within_limits(body) {
+        Ok(json) => respond(status, JSON, json),
+        Err(refused) => refusal_json(&refused),
+    }
+}
+
+/// A response of JSON.
+pub(super) struct Json<T>(pub(super) T);
+
+impl<T: Serialize> IntoResponse for Json<T> {
+    fn into_response(self) -> Response {
+        json(StatusCode::OK, &self.0)
+    }
 }
 
 /// A refusal with a body of any kind; the wait, if there is one, in whole seconds.

@@ -11,7 +11,6 @@ mod schemas;
 
 use std::sync::OnceLock;
 
-use axum::Json;
 use axum::extract::State;
 use http::StatusCode;
 use serde_json::{Map, Value, json};
@@ -19,6 +18,7 @@ use watershed_access::Access;
 
 use super::typed::Typed;
 use super::{Context, answer};
+use crate::http::answer::Json;
 pub(super) use draft::{Draft, Part};
 use route::Operation;
 pub(super) use route::{Route, get, post, tagged};

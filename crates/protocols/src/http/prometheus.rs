@@ -12,7 +12,7 @@ use axum::routing::get;
 use http::StatusCode;
 use serde::Serialize;
 use serde_json::json;
-use watershed_memory::{Exhausted, Purpose, Reservation};
+use watershed_memory::{Exhausted, Purpose, Reservation, request};
 use watershed_promql::{Query, Steps};
 use watershed_series::json::{Prom, QueryResult};
 use watershed_service::Refusal;
@@ -149,25 +149,21 @@ fn truncation(count: usize, limit: usize) -> Option<String> {
     (count > limit).then(|| "results truncated due to limit".to_owned())
 }
 
-/// Encodes a response outside the threads that serve requests.
-async fn respond(
+/// Encodes a response within the budget.
+fn respond(
     context: &Context,
-    write: impl FnOnce(&mut Output) -> serde_json::Result<()> + Send + 'static,
+    write: impl FnOnce(&mut Output) -> serde_json::Result<()>,
 ) -> Outcome {
-    let memory = context.service.memory().empty(Purpose::Query);
-    let body = tokio::task::spawn_blocking(move || {
-        let mut output = Output {
-            bytes: Vec::new(),
-            memory,
-            refused: None,
-        };
-        match (write(&mut output), output.refused) {
-            (Ok(()), _) => Ok(output.memory.attach(output.bytes)),
-            (_, Some(exhausted)) => Err(exhausted.into()),
-            (Err(error), None) => Err(Refusal::Internal(error.to_string())),
-        }
-    });
-    let body = (body.await).map_err(|error| Refusal::Internal(error.to_string()))??;
+    let mut output = Output {
+        bytes: Vec::new(),
+        memory: context.service.memory().empty(Purpose::Query),
+        refused: None,
+    };
+    let body = match (request::compute(|| write(&mut output)), output.refused) {
+        (Ok(()), _) => output.memory.attach(output.bytes),
+        (_, Some(exhausted)) => return Err(Refusal::from(exhausted).into()),
+        (Err(error), None) => return Err(Refusal::Internal(error.to_string()).into()),
+    };
     Ok(answer::respond(StatusCode::OK, answer::JSON, body))
 }
 
@@ -195,7 +191,6 @@ async fn rules(
     respond(&context, move |output| {
         output.success(rules::groups(&listed, kind.as_deref()), &[], &[])
     })
-    .await
 }
 
 async fn alerts(State(context): State<Context>, caller: Authenticated) -> Outcome {
@@ -203,7 +198,6 @@ async fn alerts(State(context): State<Context>, caller: Authenticated) -> Outcom
     respond(&context, move |output| {
         output.success(rules::alerts(&listed), &[], &[])
     })
-    .await
 }
 
 async fn instant(
@@ -248,7 +242,6 @@ async fn evaluate(
             &answer.infos,
         )
     })
-    .await
 }
 
 async fn exemplars(
@@ -266,17 +259,14 @@ async fn exemplars(
     respond(&context, move |output| {
         output.success(Prom(found.get()), &[], &[])
     })
-    .await
 }
 
 async fn format(State(context): State<Context>, parameters: Parameters) -> Outcome {
     let query = parameters.query(Steps::instant(0))?;
-    let pretty = tokio::task::spawn_blocking(move || {
-        Query::parse(&query.text, query.steps, 1).map(|query| query.pretty())
-    });
-    let pretty = (pretty.await).map_err(|error| Refusal::Internal(error.to_string()))?;
+    let parse = || Query::parse(&query.text, query.steps, 1).map(|query| query.pretty());
+    let pretty = context.service.compile(parse).await?;
     let pretty = pretty.map_err(|error| Refusal::Invalid(format!("query: {error}")))?;
-    respond(&context, move |output| output.success(pretty, &[], &[])).await
+    respond(&context, move |output| output.success(pretty, &[], &[]))
 }
 
 async fn series(
@@ -284,7 +274,10 @@ async fn series(
     caller: Authenticated,
     parameters: Parameters,
 ) -> Outcome {
-    let (listing, limit) = (parameters.listing()?, parameters.limit()?);
+    let (listing, limit) = (
+        parameters.listing(&context.service).await?,
+        parameters.limit()?,
+    );
     if listing.selectors.is_empty() {
         return Err(
             Refusal::Invalid("match[]: at least one selector is required".to_owned()).into(),
@@ -294,7 +287,6 @@ async fn series(
     respond(&context, move |output| {
         output.list(found.get().iter().map(Prom), limit)
     })
-    .await
 }
 
 async fn names(
@@ -320,12 +312,14 @@ async fn labels(
     parameters: &Parameters,
     label: Option<String>,
 ) -> Outcome {
-    let (listing, limit) = (parameters.listing()?, parameters.limit()?);
+    let (listing, limit) = (
+        parameters.listing(&context.service).await?,
+        parameters.limit()?,
+    );
     let found = context.service.labels(caller, listing, label).await?;
     respond(context, move |output| {
         output.list(found.get().iter(), limit)
     })
-    .await
 }
 
 async fn metadata(
@@ -337,7 +331,7 @@ async fn metadata(
     let only = parameters.get("metric").map(str::to_owned);
     let found = context
         .service
-        .metric_metadata(&caller, parameters.listing()?)
+        .metric_metadata(&caller, parameters.listing(&context.service).await?)
         .await?;
     respond(&context, move |output| {
         let wanted = found
@@ -352,7 +346,6 @@ async fn metadata(
         });
         output.success(std::collections::BTreeMap::from_iter(wanted), &[], &[])
     })
-    .await
 }
 
 async fn cardinality(
@@ -361,7 +354,7 @@ async fn cardinality(
     parameters: Parameters,
 ) -> Outcome {
     let (listing, limit) = (
-        parameters.listing()?,
+        parameters.listing(&context.service).await?,
         parameters.count("limit")?.unwrap_or(TOP_DEFAULT),
     );
     let (from_ms, to_ms) = (listing.from_ms, listing.to_ms);
@@ -378,5 +371,4 @@ async fn cardinality(
         });
         output.success(data, &[], &[])
     })
-    .await
 }

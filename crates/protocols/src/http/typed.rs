@@ -2,7 +2,6 @@
 
 use std::marker::PhantomData;
 
-use axum::Json;
 use axum::body::Body;
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::response::{IntoResponse, Response};
@@ -17,6 +16,7 @@ use watershed_service::Refusal;
 
 use super::answer;
 use super::openapi::{Draft, Part};
+use crate::http::answer::Json;
 use crate::inbound;
 use crate::sql::REQUEST_BYTES_MAX;
 

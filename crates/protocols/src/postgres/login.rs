@@ -15,6 +15,7 @@ use super::frontend::{self, LoginRequest, Message};
 use super::settings::Settings;
 use super::wire::Wire;
 
+const NAME_BYTES_MAX: usize = 63;
 const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 47];
 const GSS_REQUEST: [u8; 8] = [0, 0, 0, 8, 4, 210, 22, 48];
 const TLS_HANDSHAKE: u8 = 0x16;
@@ -68,7 +69,8 @@ pub(super) async fn log_in(
     let (mut settings, mut extensions) = (Settings::default(), Vec::new());
     for (name, value) in request.parameters {
         match &*name {
-            "user" => user = value,
+            // PostgreSQL cuts names too. Each use of `user` in a statement is a copy.
+            "user" => user = value[..value.floor_char_boundary(NAME_BYTES_MAX)].to_owned(),
             "database" => database = value,
             "options" => set_options(&mut settings, &value)?,
             _ if name.starts_with("_pq_.") => extensions.push(name),

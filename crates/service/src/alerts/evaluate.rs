@@ -1,32 +1,52 @@
 //! Finds the samples of rules at one time.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use watershed_access::{Caller, Refusal};
-use watershed_alerts::{EVENT_NAME, Rule, Sample, Source};
+use watershed_alerts::{
+    EVENT_NAME, Environment, LABEL_BYTES_MAX, Matches, Rule, RuleError, SERIES_NAME, Sample, Source,
+};
+use watershed_memory::request;
 use watershed_panels::{Labels, QueryKind};
 use watershed_promql::{STALE_BITS, Steps};
 use watershed_query::Frame;
-use watershed_schema::{TenantId, wire};
+use watershed_schema::TenantId;
 use watershed_sources::registry;
 
+use super::{Held, Share, WRITE_PATH, encoded_labels, put_point};
 use crate::errors::KnownErrors;
 use crate::objects::mistake;
-use crate::panels::series::{Found, ROWS_MAX, Shape, condition, grouping, split};
+use crate::panels::series::{Found, ROWS_MAX, Series, Shape, condition, grouping, split};
+use crate::panels::table::{Bounds, Layout};
 use crate::{Format, Selection, Service};
 
 /// The searches that one scan counts.
 pub(crate) const BATCH_MAX: usize = 25;
-const RECORDED_MAX: usize = 10_000;
+/// The series of a recording rule, and of a query in a template.
+const SERIES_MAX: usize = 10_000;
+/// A rule whose statement cannot be planned in this time is stored unchecked.
+const CHECK_DEADLINE: Duration = Duration::from_secs(5);
+/// Labels are read far enough to see that they are too long.
+pub(super) const BOUNDS: Bounds = Bounds {
+    rows_max: ROWS_MAX,
+    series_max: ROWS_MAX,
+    label_bytes_max: LABEL_BYTES_MAX + size_of::<char>(),
+};
+
+/// The encoded labels of series, and their memory.
+type Recorded = (Vec<Vec<u8>>, Held);
 
 /// Runs the queries of one tenant's rules.
 pub(crate) struct Evaluator {
     pub(crate) service: Service,
     pub(crate) caller: Caller,
+    share: Share,
     known_errors: KnownErrors,
     /// The series that each recording rule stored last, to end those that disappear.
-    recorded: Mutex<BTreeMap<String, Vec<Labels>>>,
+    recorded: Mutex<BTreeMap<String, Recorded>>,
 }
 
 pub(super) fn frame(to_ms: i64, length_ms: i64) -> Frame {
@@ -35,31 +55,80 @@ pub(super) fn frame(to_ms: i64, length_ms: i64) -> Frame {
         to_us: to_ms * 1000,
         step_ms: length_ms,
         variables: Labels::new(),
-        hidden_name: Some(EVENT_NAME),
+        hidden_names: &[EVENT_NAME, SERIES_NAME],
     }
 }
 
-pub(super) fn too_many() -> Refusal {
-    Refusal::Invalid(format!(
-        "the result has more than {ROWS_MAX} rows or 16 MiB"
-    ))
+/// Fails unless the result is complete.
+pub(super) fn whole(found: impl Into<Found>) -> Result<Found, Refusal> {
+    let found = found.into();
+    if found.is_cut || found.series_left_out > 0 {
+        return Err(Refusal::Precondition(format!(
+            "the result has more than {ROWS_MAX} rows or series, or more than 16 MiB"
+        )));
+    }
+    Ok(found)
 }
 
-pub(super) fn sample(rule: &Rule, kind: &QueryKind<'_>, labels: Labels, value: f64) -> Sample {
-    let events = rule.query.events(kind, Some(&labels), &Labels::new());
+pub(super) fn sample(labels: Labels, value: f64) -> Sample {
     Sample {
         labels,
         value,
-        events,
-        notes: Labels::new(),
+        ..Sample::default()
+    }
+}
+
+/// If the scope has ended the templates, it has the better reason.
+fn refusal(RuleError { reason, is_excess }: RuleError) -> Refusal {
+    match (request::check(), is_excess) {
+        (Err(exceeded), _) => exceeded.into(),
+        (Ok(()), true) => Refusal::Precondition(reason),
+        (Ok(()), false) => Refusal::Invalid(reason),
+    }
+}
+
+/// An evaluation for the window that ends at this time.
+struct At<'a>(&'a Evaluator, i64);
+
+impl Environment for At<'_> {
+    fn external_url(&self) -> &str {
+        self.0.service.parts.notifier.external_url()
+    }
+
+    fn query(&self, text: &str) -> Result<Vec<(Labels, f64)>, String> {
+        let Self(
+            Evaluator {
+                service, caller, ..
+            },
+            to_ms,
+        ) = *self;
+        let (texts, frame) = ([text.to_owned()], frame(to_ms, 1000));
+        let found = service.series_of_promql(caller, &texts, &frame, Steps::instant(to_ms));
+        let found = request::compute(|| Handle::current().block_on(found));
+        let series = found.map_err(|refusal| refusal.to_string())?.series;
+        if series.len() > SERIES_MAX {
+            return Err(format!(
+                "query: has {} series, limit {SERIES_MAX}",
+                series.len()
+            ));
+        }
+        let values = series.into_iter();
+        Ok(Vec::from_iter(values.filter_map(|one| {
+            Some((one.labels, one.points.last()?.1))
+        })))
+    }
+
+    fn may_continue(&self) -> bool {
+        request::check().is_ok()
     }
 }
 
 impl Evaluator {
-    pub(crate) fn new(service: &Service, tenant: TenantId) -> Self {
+    pub(crate) fn new(service: &Service, tenant: TenantId, share: &Share) -> Self {
         Self {
             caller: service.auth().internal(tenant),
             service: service.clone(),
+            share: share.clone(),
             known_errors: KnownErrors::default(),
             recorded: Mutex::default(),
         }
@@ -67,7 +136,9 @@ impl Evaluator {
 
     /// Whether a rule only counts a search.
     pub(crate) fn counts(rule: &Rule) -> bool {
-        rule.source == Source::Totals && rule.query.kind() == Ok(QueryKind::Search)
+        rule.source == Source::Totals
+            && rule.query.kind() == Ok(QueryKind::Search)
+            && rule.excess.is_ok()
     }
 
     /// Finds mistakes in the texts of a rule.
@@ -76,14 +147,14 @@ impl Evaluator {
             condition(&self.caller, rule.query.search(), &Labels::new())?;
             split(&self.caller, &rule.query.by)?;
         }
-        match &rule.query.sql {
-            Some(sql) if !sql.contains("persons") && !sql.contains("promql") => self
+        if let Some(sql) = &rule.query.sql {
+            let engine = self.service.engine.framed(frame(0, 0));
+            let service = self
                 .service
-                .framed_table(&self.caller, sql, frame(0, 0), 0)
-                .await
-                .map(drop),
-            Some(_) | None => Ok(()),
+                .with_engine(engine.with_deadline(CHECK_DEADLINE));
+            service.prepare(&self.caller, sql.clone()).await?;
         }
+        Ok(())
     }
 
     /// Counts searches with the same window and split in one scan.
@@ -111,27 +182,22 @@ impl Evaluator {
             "SELECT {columns}{counts} FROM events WHERE ({any}){}",
             grouping(first.query.by.len())
         );
+        let (window, layout) = (frame(to_ms, first.window_ms), Layout::Last(rules.len()));
         let table = self
             .service
-            .framed_table(
-                caller,
-                &sql,
-                frame(to_ms, first.window_ms),
-                ROWS_MAX / rules.len(),
-            )
-            .await?;
-        if table.is_cut {
-            return Err(too_many());
-        }
+            .framed_table(caller, &sql, window, layout, BOUNDS);
         let mut all = vec![Vec::new(); rules.len()];
-        for (mut labels, points) in table.last_values(rules.len())? {
+        for Series {
+            mut labels, points, ..
+        } in whole(table.await?)?.series
+        {
             let at = labels
                 .remove("column")
                 .and_then(|at| at.parse().ok())
                 .unwrap_or(0);
             let (rule, value): (&Rule, f64) = (rules[at], points[0].1);
             if value > 0.0 || rule.query.by.is_empty() && !rule.text.absent {
-                all[at].push(sample(rule, &QueryKind::Search, labels, value));
+                all[at].push(sample(labels, value));
             }
         }
         Ok(all)
@@ -140,6 +206,8 @@ impl Evaluator {
     /// The samples of a rule for the window that ends at this time.
     pub(crate) async fn samples(&self, rule: &Rule, to_ms: i64) -> Result<Vec<Sample>, Refusal> {
         let (service, caller, window) = (&self.service, &self.caller, frame(to_ms, rule.window_ms));
+        let excess = rule.excess.clone();
+        excess.map_err(|excess| Refusal::Precondition(excess.0))?;
         let kind = rule.query.kind().map_err(mistake)?;
         let found = match (rule.source, &kind) {
             (Source::Errors(change), _) => {
@@ -163,20 +231,13 @@ impl Evaluator {
                     "SELECT {columns}0 AS value FROM events WHERE {search}{groups} HAVING max(CAST(timestamp AS BIGINT)) <= {}",
                     window.from_us
                 );
-                let table = service
-                    .framed_table(caller, &sql, frame(to_ms, lookback_ms), ROWS_MAX)
-                    .await?;
-                Found {
-                    is_cut: table.is_cut,
-                    ..Found::of(table.rows()?, 0)
-                }
+                let lookback = frame(to_ms, lookback_ms);
+                let table = service.framed_table(caller, &sql, lookback, Layout::Rows, BOUNDS);
+                table.await?.into()
             }
             (Source::Rows, QueryKind::Sql(sql)) => {
-                let table = service.framed_table(caller, sql, window, ROWS_MAX).await?;
-                Found {
-                    is_cut: table.is_cut,
-                    ..Found::of(table.rows()?, 0)
-                }
+                let table = service.framed_table(caller, sql, window, Layout::Rows, BOUNDS);
+                table.await?.into()
             }
             (_, QueryKind::Promql(texts)) => {
                 service
@@ -184,82 +245,88 @@ impl Evaluator {
                     .await?
             }
             _ => {
-                Box::pin(service.series_of(caller, &rule.query, &window, Shape::Single, "")).await?
+                Box::pin(service.series_of(caller, &rule.query, &window, Shape::Single, BOUNDS, ""))
+                    .await?
             }
         };
-        if found.is_cut {
-            return Err(too_many());
-        }
         let is_count = matches!(kind, QueryKind::Search | QueryKind::Count(_))
             && rule.source == Source::Totals;
-        let samples = found.series.iter().flat_map(|series| {
-            let values = series
-                .points
-                .iter()
-                .rev()
-                .filter(|(_, value)| !(is_count && rule.text.absent && *value == 0.0));
-            values.map(|(_, value)| sample(rule, &kind, series.labels.clone(), *value))
-        });
-        Ok(samples.collect())
+        // Of rows with the same labels, the last counts.
+        let last = |series: Series| {
+            let mut values = series.points.iter().map(|(_, value)| *value);
+            let value = values.rfind(|value| {
+                !(is_count && rule.text.absent && *value == 0.0) && rule.accepts(*value)
+            });
+            Some(sample(series.labels, value?))
+        };
+        Ok(whole(found)?.series.into_iter().filter_map(last).collect())
     }
 
-    /// Stores the samples of a recording rule as remote write would. A repetition is recognised by its content.
+    /// The alerts for the samples of a rule. It computes for up to a second.
+    pub(crate) fn matches(
+        &self,
+        rule: &Rule,
+        samples: Vec<Sample>,
+        is_known: impl Fn(&Labels) -> bool,
+        to_ms: i64,
+    ) -> Result<Matches, Refusal> {
+        (rule.matches(samples, is_known, &At(self, to_ms))).map_err(refusal)
+    }
+
+    /// Stores the samples of a recording rule.
     pub(crate) async fn record(
         &self,
         rule: &Rule,
-        samples: &[Sample],
+        samples: Vec<Sample>,
         at_ms: i64,
     ) -> Result<(), Refusal> {
-        if samples.len() > RECORDED_MAX {
-            return Err(Refusal::Invalid(format!(
-                "the result has {} series, limit {RECORDED_MAX}",
-                samples.len()
-            )));
+        let count = samples.len();
+        if count > SERIES_MAX {
+            let reason = format!("the result has {count} series, limit {SERIES_MAX}");
+            return Err(Refusal::Precondition(reason));
         }
-        let current = BTreeMap::from_iter(
-            samples
-                .iter()
-                .map(|one| (rule.recorded(one), one.value.to_bits())),
+        let series =
+            request::compute(|| rule.recorded(samples, &At(self, at_ms))).map_err(refusal)?;
+        let encode = |(labels, value): (Labels, f64)| (encoded_labels(&labels), value.to_bits());
+        let (current, mut body) = (
+            BTreeMap::from_iter(series.into_iter().map(encode)),
+            Vec::new(),
         );
-        if current.len() < samples.len() {
-            return Err(Refusal::Invalid(
-                "several series have the same labels after those of the rule are applied"
-                    .to_owned(),
-            ));
+        if current.len() < count {
+            let reason = "several series have the same labels after those of the rule are applied";
+            return Err(Refusal::Invalid(reason.to_owned()));
         }
-        let before = self
-            .recorded
-            .lock()
-            .get(&rule.key)
-            .cloned()
-            .unwrap_or_default();
-        let ended = before
-            .iter()
-            .filter(|labels| !current.contains_key(*labels))
-            .map(|labels| (labels, &STALE_BITS));
-        let mut body = Vec::new();
-        for (labels, bits) in current.iter().chain(ended) {
-            let (mut series, mut point) = (Vec::new(), Vec::new());
-            for (name, value) in labels {
-                let mut label = Vec::new();
-                wire::put_bytes(&mut label, 1, name.as_bytes());
-                wire::put_bytes(&mut label, 2, value.as_bytes());
-                wire::put_bytes(&mut series, 1, &label);
+        {
+            let mut recorded = self.recorded.lock();
+            let empty = || (Vec::new(), self.share.hold());
+            let (before, held) = recorded.entry(rule.key.clone()).or_insert_with(empty);
+            let bytes = current
+                .keys()
+                .map(|labels| labels.capacity() + size_of_val(labels));
+            held.try_resize(bytes.sum())
+                .map_err(Refusal::Precondition)?;
+            let ended = before
+                .iter()
+                .filter(|labels| !current.contains_key(*labels));
+            for (labels, bits) in current
+                .iter()
+                .chain(ended.map(|labels| (labels, &STALE_BITS)))
+            {
+                put_point(&mut body, labels, *bits, at_ms);
             }
-            wire::put_tag(&mut point, 1, 1);
-            point.extend(bits.to_le_bytes());
-            wire::put_tag(&mut point, 2, 0);
-            wire::put_varint(&mut point, at_ms.cast_unsigned());
-            wire::put_bytes(&mut series, 2, &point);
-            wire::put_bytes(&mut body, 1, &series);
         }
         if !body.is_empty() {
-            self.store("/api/v1/write", body).await?;
+            self.store(WRITE_PATH, body).await?;
         }
-        self.recorded
-            .lock()
-            .insert(rule.key.clone(), current.into_keys().collect());
+        if let Some((before, _)) = self.recorded.lock().get_mut(&rule.key) {
+            *before = current.into_keys().collect();
+        }
         Ok(())
+    }
+
+    /// Forgets the series of the recording rules that are gone.
+    pub(crate) fn retain(&self, exists: impl Fn(&str) -> bool) {
+        self.recorded.lock().retain(|key, _| exists(key));
     }
 
     /// Ingests a request for this path of a source.

@@ -1,18 +1,24 @@
 //! Runs rules over the past, with the state machine that runs them live.
 
+use std::collections::BTreeSet;
+
 use futures::stream::{self, StreamExt as _};
+use prost::Message as _;
+use tokio::runtime::Handle;
 use watershed_access::{Access, Caller, Refusal};
-use watershed_alerts::{Group, Phase, Rule, RuleFile, RuleState, Sample, Source};
-use watershed_panels::{QueryKind, Span, at_most};
+use watershed_alerts::{Rule, RuleFile, RuleState, Sample, Source};
+use watershed_memory::request;
+use watershed_panels::{Labels, QueryKind, Span, at_most};
 use watershed_promql::Steps;
 use watershed_query::Frame;
 use watershed_schema::TenantId;
 use watershed_schema::proto::{RuleTest, TestRulesRequest, TestRulesResponse};
 
-use super::evaluate::{frame, sample, too_many};
-use super::{Evaluator, to_proto};
-use crate::objects::{mistake, parse};
+use super::evaluate::{BOUNDS, frame, sample, whole};
+use super::{Evaluator, Share, to_proto};
+use crate::objects::mistake;
 use crate::panels::series::{Found, condition, grouping, split};
+use crate::panels::table::{Bounds, Layout};
 use crate::{Selection, Service, TimeRange};
 
 const RULES_MAX: usize = 200;
@@ -22,6 +28,8 @@ const STEPS_MAX: i64 = 11_000;
 const QUERIES_MAX: i64 = 336;
 const QUERIES_AT_ONCE: usize = 4;
 const BUCKETS_MAX: usize = 500_000;
+/// The memory of a response, as a multiple of its encoded length.
+const RESPONSE_FACTOR: usize = 4;
 
 fn gcd(a: i64, b: i64) -> i64 {
     if b == 0 { a } else { gcd(b, a % b) }
@@ -49,9 +57,11 @@ impl Service {
             to_ms: range.to_us / 1000,
             rules: Vec::new(),
         };
-        let groups = parse(move || RuleFile::read(request.file.as_bytes()))
-            .await?
-            .groups;
+        self.allow_many_queries();
+        let file = self
+            .compile(|| RuleFile::read(request.file.as_bytes()))
+            .await?;
+        let groups = file.map_err(mistake)?.groups;
         at_most(
             "file",
             groups.iter().map(|group| group.rules.len()).sum(),
@@ -59,52 +69,66 @@ impl Service {
             RULES_MAX,
         )
         .map_err(mistake)?;
+        let mut replays = Vec::new();
         for group in &groups {
-            for rule in group
-                .compile()
-                .map_err(mistake)?
-                .iter()
-                .filter(|rule| !rule.is_recording())
-            {
-                caller.require(Access::Query)?;
-                let mut test = RuleTest {
-                    group: group.name.clone(),
-                    name: rule.name.clone(),
-                    warnings: rule.warnings.clone(),
-                    ..RuleTest::default()
-                };
-                let replay = Replay {
-                    evaluator: Evaluator::new(self, tenant.clone()),
-                    tenant: &tenant,
-                    group,
-                    rule,
-                };
-                if let Err(refusal) =
-                    Box::pin(replay.run(response.from_ms, response.to_ms, &mut test)).await
-                {
-                    test.error = refusal.to_string();
-                }
-                response.rules.push(test);
-            }
+            let rules = self.new_rules(group).await?.into_iter();
+            replays.extend(
+                rules
+                    .filter(|rule| !rule.is_recording())
+                    .map(|rule| Replay {
+                        evaluator: Evaluator::new(self, tenant.clone(), &Share::new(self.memory())),
+                        tenant: tenant.clone(),
+                        group: group.name.clone(),
+                        interval_ms: group.interval_ms(),
+                        offset_ms: group.query_offset.0,
+                        rule,
+                    }),
+            );
+        }
+        for replay in replays {
+            caller.require(Access::Query)?;
+            let (from_ms, to_ms) = (response.from_ms, response.to_ms);
+            let test = self
+                .scoped(Access::Query, Box::pin(replay.test(from_ms, to_ms)))
+                .await?;
+            request::adopt(RESPONSE_FACTOR * test.encoded_len());
+            request::check()?;
+            response.rules.push(test);
         }
         Ok(response)
     }
 }
 
-struct Replay<'a> {
+struct Replay {
     evaluator: Evaluator,
-    tenant: &'a TenantId,
-    group: &'a Group,
-    rule: &'a Rule,
+    tenant: TenantId,
+    group: String,
+    interval_ms: i64,
+    offset_ms: i64,
+    rule: Rule,
 }
 
-impl Replay<'_> {
+impl Replay {
+    /// Most of a replay is computation between thousands of steps, so it has a thread of its own.
+    async fn test(self, from_ms: i64, to_ms: i64) -> RuleTest {
+        let mut test = RuleTest {
+            group: self.group.clone(),
+            name: self.rule.name.clone(),
+            warnings: self.rule.warnings.clone(),
+            ..RuleTest::default()
+        };
+        let service = &self.evaluator.service;
+        service.allow_many_queries();
+        let _turn = service.turns.replaying.acquire().await;
+        let run = || Handle::current().block_on(Box::pin(self.run(from_ms, to_ms, &mut test)));
+        if let Err(refusal) = request::compute(run) {
+            test.error = refusal.to_string();
+        }
+        test
+    }
+
     async fn run(&self, from_ms: i64, to_ms: i64, test: &mut RuleTest) -> Result<(), Refusal> {
-        let (rule, interval_ms, offset_ms) = (
-            self.rule,
-            self.group.interval_ms(),
-            self.group.query_offset.0,
-        );
+        let (rule, interval_ms, offset_ms) = (&self.rule, self.interval_ms, self.offset_ms);
         let kind = rule.query.kind().map_err(mistake)?;
         let is_one_query = Evaluator::counts(rule) || matches!(kind, QueryKind::Promql(_));
         let step_ms = interval_ms
@@ -143,19 +167,21 @@ impl Replay<'_> {
         let mut results = stream::iter(0..=(to_ms - from_ms) / step_ms)
             .map(evaluate)
             .buffered(at_once);
-        let mut state = RuleState::new(rule, from_ms);
+        let (mut state, mut has_warned) = (RuleState::new(rule, from_ms), false);
         while let Some((at_ms, samples)) = results.next().await {
-            let samples = samples?;
-            for change in state.step(rule, at_ms, Ok(samples)) {
+            request::check()?;
+            let known = BTreeSet::from_iter(state.alerts.iter().map(|alert| &alert.labels));
+            let is_known = |labels: &Labels| known.contains(labels);
+            let matches = (self.evaluator).matches(rule, samples?, is_known, at_ms - offset_ms)?;
+            for change in state.step(rule, at_ms, Ok(matches)) {
                 let Some(alert) = &change.alert else {
                     return Err(Refusal::Invalid(change.reason));
                 };
                 let known = test.alerts.iter().rposition(|one| {
                     (one.active_at_ms, &one.labels) == (alert.active_ms, &alert.labels)
                 });
-                let mut entry = to_proto(alert, self.tenant, at_ms);
-                entry.ended_at_ms =
-                    matches!(change.phase, Phase::Inactive | Phase::Resolved).then_some(at_ms);
+                let mut entry = to_proto(alert, &self.tenant, at_ms);
+                entry.ended_at_ms = change.is_end().then_some(at_ms);
                 match known {
                     Some(known) => test.alerts[known] = entry,
                     None if test.alerts.len() < ALERTS_MAX => test.alerts.push(entry),
@@ -167,7 +193,10 @@ impl Replay<'_> {
                 }
             }
             state.resolved.clear();
-            tokio::task::consume_budget().await;
+            if !(state.warning.is_empty() || has_warned) {
+                test.warnings.push(state.warning.clone());
+                has_warned = true;
+            }
         }
         Ok(())
     }
@@ -179,7 +208,7 @@ impl Replay<'_> {
                 service, caller, ..
             },
             rule,
-        ) = (&self.evaluator, self.rule);
+        ) = (&self.evaluator, &self.rule);
         if let QueryKind::Promql(texts) = kind {
             return service
                 .series_of_promql(caller, texts, &frame(steps.end_ms, rule.window_ms), steps)
@@ -189,38 +218,37 @@ impl Replay<'_> {
             steps.start_ms - rule.window_ms,
             gcd(steps.step_ms, rule.window_ms),
         );
-        let whole: Frame = frame(steps.end_ms, steps.end_ms - from_ms);
+        let range: Frame = frame(steps.end_ms, steps.end_ms - from_ms);
         let end = format!(
             "to_timestamp_millis({from_ms} + ((CAST(timestamp AS BIGINT) - 1 - ({})) / {} + 1) * {width_ms})",
-            whole.from_us,
+            range.from_us,
             width_ms * 1000
         );
         let (columns, search) = (
             split(caller, &rule.query.by)?,
-            condition(caller, rule.query.search(), &whole.variables)?,
+            condition(caller, rule.query.search(), &range.variables)?,
         );
         let sql = format!(
             "SELECT {end} AS time, {columns}count(*) AS value FROM events WHERE {search}{}",
             grouping(1 + rule.query.by.len())
         );
-        let table = service
-            .framed_table(caller, &sql, whole, BUCKETS_MAX)
-            .await?;
-        if table.is_cut {
-            return Err(too_many());
-        }
-        let mut all = table.series()?;
+        let bounds = Bounds {
+            rows_max: BUCKETS_MAX,
+            ..BOUNDS
+        };
+        let table = service.framed_table(caller, &sql, range, Layout::Series, bounds);
+        let mut table = table.await?;
         if rule.query.by.is_empty() {
-            all.entry(watershed_panels::Labels::new()).or_default();
+            table.points.entry(Labels::new()).or_default();
         }
-        for points in all.values_mut() {
+        for points in table.points.values_mut() {
             (1..points.len()).for_each(|at| points[at].1 += points[at - 1].1);
         }
-        Ok(Found::of(all, width_ms))
+        whole(table)
     }
 
     fn samples_in(&self, past: &Found, kind: &QueryKind<'_>, at_ms: i64) -> Vec<Sample> {
-        let rule = self.rule;
+        let rule = &self.rule;
         let samples = past.series.iter().filter_map(|series| {
             let last = |ms: i64| {
                 series.points[..series.points.partition_point(|point| point.0 <= ms)]
@@ -236,7 +264,7 @@ impl Replay<'_> {
                     .filter(|point| point.0 == at_ms)
                     .map(|point| point.1)
             };
-            value.map(|value| sample(rule, kind, series.labels.clone(), value))
+            value.map(|value| sample(series.labels.clone(), value))
         });
         samples.collect()
     }

@@ -32,13 +32,13 @@ pub(super) fn groups(selection: &Selection, fingerprints: &[&str], limit: usize)
         "WITH reports AS (
            SELECT coalesce(error_fingerprint, '') AS fingerprint, service_name, coalesce(trace_id, id) AS request,
              greatest(1, sum(CASE WHEN event_type = 'trace' THEN 0 ELSE 1 END)) AS n,
-             min({MICROS}) AS first_us, max({MICROS}) AS last_us, max(service_version) AS version,
+             min({MICROS}) AS first_us, max({MICROS}) AS last_us, max(left(service_version, 512)) AS version,
              max(left(error_type, 200)) AS kind, max(left(error_message, 300)) AS message,
              max(left(exception_culprit(error_stack), 300)) AS culprit
            FROM events WHERE {selected} GROUP BY 1, 2, 3)
          SELECT fingerprint, sum(n) AS count, min(first_us) AS first_us, max(last_us) AS last_us,
            max(kind) AS kind, last_value(message ORDER BY last_us, message) AS message, max(culprit) AS culprit,
-           array_slice(array_sort(array_agg(DISTINCT service_name), 'ASC', 'NULLS LAST'), 1, 20) AS services,
+           array_slice(array_sort(array_agg(DISTINCT left(service_name, 512)), 'ASC', 'NULLS LAST'), 1, 20) AS services,
            array_slice(array_sort(array_agg(DISTINCT version), 'DESC', 'NULLS LAST'), 1, 20) AS releases,
            {} AS trend
          FROM (SELECT *, {bucket} AS bucket FROM reports)

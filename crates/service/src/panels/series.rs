@@ -4,12 +4,13 @@ use chrono::DateTime;
 use schemars::JsonSchema;
 use serde::Serialize;
 use watershed_access::{Caller, Refusal};
+use watershed_memory::request;
 use watershed_panels::{Labels, Query, QueryKind};
 use watershed_promql::{Steps, Value};
 use watershed_query::{Frame, PromQuery, search_condition, search_field};
 use watershed_schema::proto::{CohortResponse, FunnelResponse, TrackResponse};
 
-use super::table::Points;
+use super::table::{Bounds, Layout, Points, Table};
 use crate::failure::Failures;
 use crate::objects::mistake;
 use crate::trend::time;
@@ -57,10 +58,28 @@ pub(crate) struct Found {
     pub(crate) step_ms: i64,
     pub(crate) warnings: Vec<String>,
     pub(crate) is_cut: bool,
+    pub(crate) series_left_out: usize,
+}
+
+impl From<Table> for Found {
+    fn from(table: Table) -> Self {
+        let warning = || {
+            format!(
+                "the result is incomplete: only its first {} rows were read",
+                table.rows
+            )
+        };
+        Self {
+            warnings: Vec::from_iter(table.is_cut.then(warning)),
+            is_cut: table.is_cut,
+            series_left_out: table.series_left_out,
+            ..Self::of(table.points, 0)
+        }
+    }
 }
 
 impl Found {
-    pub(crate) fn of(points: Points, step_ms: i64) -> Self {
+    fn of(points: Points, step_ms: i64) -> Self {
         let series = points.into_iter().map(|(labels, points)| Series {
             labels,
             points,
@@ -175,14 +194,12 @@ impl Service {
         query: &Query,
         frame: &Frame,
         shape: Shape,
+        bounds: Bounds,
         timezone: &str,
     ) -> Result<Found, Refusal> {
         let is_over_time = matches!(shape, Shape::OverTime | Shape::Durations);
-        let mut filters = Vec::from_iter(
-            frame
-                .hidden_name
-                .map(|name| format!("event_name <> '{name}'")),
-        );
+        let hidden = frame.hidden_names.iter();
+        let mut filters = Vec::from_iter(hidden.map(|name| format!("event_name <> '{name}'")));
         let kind = query.kind().map_err(mistake)?;
         if !matches!(kind, QueryKind::Sql(_) | QueryKind::Promql(_)) {
             filters.push(condition(caller, query.search(), &frame.variables)?);
@@ -195,7 +212,7 @@ impl Service {
                 zone.extend(zone.is_empty().then_some(timezone));
             };
         let (by, mut step_ms, question) = match kind {
-            QueryKind::Sql(sql) => return self.series_of_sql(caller, sql, frame).await,
+            QueryKind::Sql(sql) => return self.series_of_sql(caller, sql, frame, bounds).await,
             QueryKind::Promql(texts) => {
                 let (step_ms, to_ms) = (frame.step_ms, frame.to_us / 1000);
                 let start_ms = ((frame.from_us / 1000).div_euclid(step_ms) + 1) * step_ms;
@@ -213,7 +230,7 @@ impl Service {
             }
             QueryKind::Search => {
                 let sql = counting(caller, &query.by, &filters, shape, frame.step_ms)?;
-                let found = self.series_of_sql(caller, &sql, frame).await?;
+                let found = self.series_of_sql(caller, &sql, frame, bounds).await?;
                 let step_ms = if is_over_time { frame.step_ms } else { 0 };
                 return Ok(Found { step_ms, ..found });
             }
@@ -269,27 +286,19 @@ impl Service {
         caller: &Caller,
         sql: &str,
         frame: &Frame,
+        bounds: Bounds,
     ) -> Result<Found, Refusal> {
-        let table = self
-            .framed_table(caller, sql, frame.clone(), ROWS_MAX)
-            .await?;
-        let points = table.series()?;
-        let gaps = points
-            .values()
+        let table = self.framed_table(caller, sql, frame.clone(), Layout::Series, bounds);
+        let table = table.await?;
+        let gaps = (table.points.values())
             .flat_map(|points| points.windows(2).map(|pair| pair[1].0 - pair[0].0));
-        let step_ms = gaps
-            .filter(|gap| *gap > 0 && !sql.contains("$step"))
-            .min()
+        let gap = gaps.filter(|gap| *gap > 0).min();
+        let step_ms = gap
+            .filter(|_| !sql.contains("$step"))
             .unwrap_or(frame.step_ms);
         Ok(Found {
-            warnings: Vec::from_iter(table.is_cut.then(|| {
-                format!(
-                    "the result is incomplete: only its first {} rows were read",
-                    table.len()
-                )
-            })),
-            is_cut: table.is_cut,
-            ..Found::of(points, table.time().map_or(0, |_| step_ms))
+            step_ms: if table.has_time { step_ms } else { 0 },
+            ..table.into()
         })
     }
 
@@ -342,6 +351,7 @@ impl Service {
                 }
                 Value::Vector(all) | Value::Matrix(all) => {
                     for series in all {
+                        request::check()?;
                         let labels = series
                             .labels
                             .iter()

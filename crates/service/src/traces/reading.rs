@@ -4,7 +4,7 @@ use arrow::array::RecordBatch;
 use bytes::Bytes;
 use futures::TryStreamExt as _;
 use watershed_access::{Caller, Refusal};
-use watershed_memory::{Purpose, Reservation};
+use watershed_memory::{Purpose, Reservation, request};
 use watershed_traces::{Error, Table};
 
 use crate::{Service, Statement};
@@ -53,26 +53,23 @@ impl<'a> Reading<'a> {
         Table::new(batches).map_err(refusal)
     }
 
-    /// Computes the response outside the threads that serve requests.
-    pub(super) async fn respond(
+    /// Computes the response.
+    pub(super) fn respond(
         self,
-        compute: impl FnOnce() -> Result<Vec<u8>, Refusal> + Send + 'static,
+        compute: impl FnOnce() -> Result<Vec<u8>, Refusal>,
     ) -> Result<Bytes, Refusal> {
-        respond(self.memory, compute).await
+        respond(self.memory, compute)
     }
 }
 
-/// Computes a response outside the threads that serve requests. It takes over the reservation.
-pub(super) async fn respond(
+/// Computes a response, which takes over the reservation.
+pub(super) fn respond(
     mut memory: Reservation,
-    compute: impl FnOnce() -> Result<Vec<u8>, Refusal> + Send + 'static,
+    compute: impl FnOnce() -> Result<Vec<u8>, Refusal>,
 ) -> Result<Bytes, Refusal> {
-    let response = tokio::task::spawn_blocking(move || {
-        let json = compute()?;
-        memory.try_resize(json.len())?;
-        Ok(memory.attach(json))
-    });
-    (response.await).map_err(|error| Refusal::Internal(error.to_string()))?
+    let json = request::compute(compute)?;
+    memory.try_resize(json.len())?;
+    Ok(memory.attach(json))
 }
 
 /// Batches can be slices of one buffer, so only their own part counts, with a copy of it.

@@ -48,7 +48,7 @@ impl Traces {
             }
             encode(span::by_trace(spans.into_iter()))
         };
-        respond(self.memory, compute).await
+        respond(self.memory, compute)
     }
 }
 
@@ -130,6 +130,6 @@ impl Service {
         let sql = names.sql(&criteria.scope().map_err(refusal)?);
         let mut reading = Reading::new(self, caller);
         let rows = reading.table(Some(sql)).await?;
-        reading.respond(move || encode(Names::read(&rows))).await
+        reading.respond(move || encode(Names::read(&rows)))
     }
 }

@@ -278,6 +278,10 @@ async fn check_notifications(receiver: &Receiver, transitions: &[Transition], en
     let mut seen = BTreeSet::new();
     until("all notifications arrive", async || {
         for mut request in receiver.received("hook") {
+            // The faults also make rules fall behind.
+            if request["body"]["groupLabels"]["alertname"] == "RuleUnhealthy" {
+                continue;
+            }
             for alert in request["body"]["alerts"].as_array_mut().unwrap() {
                 alert["labels"]
                     .as_object_mut()

@@ -141,13 +141,6 @@ async fn each_kind_fires_and_resolves() {
         let link = data["link"].as_str().unwrap();
         assert_eq!(node.events_of(link), count, "{link}");
     }
-    let new = cycle.iter().find(|one| one.rule == "New").unwrap().data();
-    assert!(
-        new["annotations"]["summary"]
-            .as_str()
-            .unwrap()
-            .ends_with("XError: it broke")
-    );
 
     // A test over the past finds the same alerts.
     let path = format!(
@@ -156,6 +149,8 @@ async fn each_kind_fires_and_resolves() {
         time(cycle_ms + 2000)
     );
     let tested = parsed(&node.post(&path, &group("kinds", &rules())));
+    let summary = &tested["rules"][7]["alerts"][0]["annotations"]["summary"];
+    assert!(summary.as_str().unwrap().ends_with("XError: it broke"));
     for rule in tested["rules"].as_array().unwrap() {
         let fired = rule["alerts"].as_array().unwrap().iter();
         let fired = fired.filter(|alert| alert["fired_at_ms"] != cycle_ms);

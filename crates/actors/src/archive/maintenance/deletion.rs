@@ -15,7 +15,7 @@ use watershed_schema::{Column, DeletedRows};
 
 use super::job::Job;
 use super::work::{Failed, Next, Work};
-use crate::archive::{ArchiverMessage, STOPPING};
+use crate::archive::{ArchiverMessage, STOPPING, alert_states};
 use crate::now_us;
 use crate::shard::ShardHandle;
 
@@ -89,6 +89,7 @@ impl Work {
             .unwrap_or(Err(Failed::Deadline))?;
         drop(turn);
         fail::fail_point!("deletion::after_erasure");
+        alert_states::erase(&self.objects, &rows).await?;
         if let Some(step) = (job.run.dead_letters.iter()).find(|step| !step.failed.is_empty()) {
             return Err(Failed::DeadLetters(step.failed.clone()));
         }

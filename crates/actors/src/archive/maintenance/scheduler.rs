@@ -50,7 +50,6 @@ enum NotStarted {
 pub(crate) struct Scheduler {
     work: Arc<Work>,
     control: ControlHandle,
-    objects: ObjectLog,
     started: Instant,
     /// The epoch for which the records were read.
     epoch: Option<Epoch>,
@@ -59,26 +58,28 @@ pub(crate) struct Scheduler {
 }
 
 impl Scheduler {
-    pub(in crate::archive) fn new(
+    /// Makes schedulers. Each reads the records of the jobs, as after a change of committer.
+    pub(in crate::archive) fn starter(
         check: &LakeCheck,
         control: &ControlHandle,
         archiver: &ActorRef<ArchiverMessage>,
         shared: &Arc<Shared>,
         maintenance: &Maintenance,
-    ) -> Self {
-        let work = Work {
+    ) -> impl Fn() -> Self + use<> {
+        let work = Arc::new(Work {
+            objects: ObjectLog::new(control.clone()),
             lake: Arc::clone(&check.lake),
             workers: Workers::new(Arc::new(OtherNodes::new(control.clone(), maintenance))),
             shards: check.shards.clone(),
             archiver: archiver.clone(),
             shared: Arc::clone(shared),
             maintenance: maintenance.clone(),
-        };
-        Self {
-            work: Arc::new(work),
+        });
+        let (control, started) = (control.clone(), Instant::now());
+        move || Self {
+            work: Arc::clone(&work),
             control: control.clone(),
-            objects: ObjectLog::new(control.clone()),
-            started: Instant::now(),
+            started,
             epoch: None,
             jobs: Vec::new(),
         }
@@ -369,7 +370,7 @@ impl Scheduler {
         if job.stored == wanted {
             return Ok(());
         }
-        match jobs::write(&self.objects, &job.record, is_kept).await {
+        match jobs::write(&self.work.objects, &job.record, is_kept).await {
             Ok(()) => job.stored = wanted,
             // Beside nodes before release 0.1.2, jobs exist only in memory.
             Err(ObjectError::Upgrading(_)) => {}

@@ -11,6 +11,7 @@ use super::Shared;
 use super::job::{Job, Kind};
 use crate::Maintenance;
 use crate::archive::ArchiverMessage;
+use crate::objects::{ObjectError, ObjectLog};
 use crate::replica::ReadError;
 use crate::shard::ShardHandle;
 
@@ -31,6 +32,8 @@ pub(super) enum Failed {
     Undeletable(String),
     #[error("{0}")]
     DeadLetters(String),
+    #[error("the states of alerts: {0}")]
+    Alerts(#[from] ObjectError),
     #[error("the stored request is damaged: {0}")]
     Request(#[from] prost::DecodeError),
     #[error("its last step took longer than lake.maintenance_deadline")]
@@ -52,6 +55,7 @@ impl Next {
 
 /// The context of all rounds.
 pub(super) struct Work {
+    pub(super) objects: ObjectLog,
     pub(super) lake: Arc<Lake>,
     pub(super) workers: Workers,
     pub(super) shards: Vec<ShardHandle>,

@@ -1,6 +1,5 @@
 //! `/v1/rules`, with the messages of `alerts.proto` as JSON, and `/v1/silences`.
 
-use axum::Json;
 use axum::extract::State;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -10,6 +9,7 @@ use watershed_schema::proto::{
 use watershed_service::{Refusal, RuleFile, Silence};
 
 use super::objects::{self, Kind, Stored};
+use crate::http::answer::Json;
 use crate::http::openapi::{Route, get, post, tagged};
 use crate::http::typed::{ApiError, Document, InQuery};
 use crate::http::{Authenticated, Context};

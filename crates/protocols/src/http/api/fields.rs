@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use axum::Json;
 use axum::extract::State;
 use schemars::JsonSchema;
 use serde::Serialize;
 use watershed_schema::{COMPUTED, Column, Kind};
 use watershed_service::{FacetsRequest, FacetsResponse, JsonPathsRequest};
 
+use crate::http::answer::Json;
 use crate::http::openapi::{Route, get, post, tagged};
 use crate::http::typed::{ApiError, InQuery, JsonBody, Sorted, sorted};
 use crate::http::{Authenticated, Context};

@@ -1,6 +1,5 @@
 //! `/v1/errors` and `/v1/logs/patterns`: exceptions and log messages in groups.
 
-use axum::Json;
 use axum::extract::State;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -8,6 +7,7 @@ use watershed_service::{
     ErrorDetails, ErrorGroups, ErrorStatus, LogPatterns, Refusal, Selection, TimeRange,
 };
 
+use crate::http::answer::Json;
 use crate::http::openapi::{Route, get, post, tagged};
 use crate::http::typed::{ApiError, InPath, InQuery, JsonBody};
 use crate::http::{Authenticated, Context};

@@ -4,7 +4,6 @@ use std::borrow::Cow;
 use std::convert::Infallible;
 use std::marker::PhantomData;
 
-use axum::Json;
 use axum::body::Body;
 use axum::extract::State;
 use futures::StreamExt as _;
@@ -19,6 +18,7 @@ use watershed_schema::proto::{
 };
 use watershed_service::{Caller, DashboardEntry, PanelResult, PanelsRequest, Refusal, Service};
 
+use crate::http::answer::Json;
 use crate::http::openapi::{Route, get, post, tagged};
 use crate::http::typed::{
     ApiError, Document, InPath, InQuery, JsonBody, Lines, Sorted, Typed, sorted,

@@ -1,6 +1,5 @@
 //! Service figures, the service map, the trace list and the trace tree (`docs/services.md`).
 
-use axum::Json;
 use axum::extract::State;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -10,6 +9,7 @@ use watershed_service::{
 };
 
 use super::events::{self, Trace};
+use crate::http::answer::Json;
 use crate::http::openapi::{Route, get, tagged};
 use crate::http::typed::{ApiError, InPath, InQuery, Typed};
 use crate::http::{Authenticated, Context};

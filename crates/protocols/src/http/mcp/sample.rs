@@ -55,8 +55,7 @@ impl Sample {
         let sql = format!("SELECT {} FROM events WHERE {rest}", names.join(", "));
         let mut batches = (call.service.execute(&call.caller, statement(sql)).await?).batches;
         while let Some(batch) = batches.try_next().await? {
-            let added = tokio::task::spawn_blocking(move || self.add_batch(&batch).map(|()| self));
-            self = added.await.map_err(internal)?.map_err(internal)?;
+            watershed_memory::request::compute(|| self.add_batch(&batch)).map_err(internal)?;
             self.memory.try_resize(self.bytes)?;
         }
         Ok(self)

@@ -1,12 +1,12 @@
 //! An operation of the document, to which each part of a handler's signature adds itself.
 
-use axum::Json;
 use axum::extract::State;
 use http::HeaderMap;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Value, json};
 
 use super::schemas::Schemas;
+use crate::http::answer::Json;
 use crate::http::{Authenticated, Context, answer};
 
 /// An argument or the result of a handler.

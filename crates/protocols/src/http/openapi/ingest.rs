@@ -2,7 +2,6 @@
 //!
 //! Transformers read JSON without types, so the schemas come from their tables of members.
 
-use axum::Json;
 use schemars::JsonSchema;
 use serde_json::{Value, json};
 use watershed_schema::{Column, EVENT_TYPES, Kind, Origin};
@@ -13,6 +12,7 @@ use super::route::Operation;
 use super::{Draft, Part as _};
 use crate::headers::IDEMPOTENCY_KEY_BYTES_MAX;
 use crate::http::answer;
+use crate::http::answer::Json;
 use crate::http::sources::IngestReceipt;
 
 const ABOUT: &str = "The response comes when the events are durable. Invalid records are listed in \

@@ -5,8 +5,8 @@ use std::time::Duration;
 use axum::extract::{FromRequest, Request};
 use chrono::{DateTime, Utc};
 use http::header::CONTENT_TYPE;
-use watershed_promql::{Steps, parse_duration, parse_selector};
-use watershed_service::{Listing, PromQuery, Refusal};
+use watershed_promql::{Selectors, Steps, parse_duration};
+use watershed_service::{Listing, PromQuery, Refusal, Service};
 
 use super::Failure;
 use crate::inbound;
@@ -174,7 +174,7 @@ impl Parameters {
         })
     }
 
-    pub(super) fn listing(&self) -> Result<Listing, Refusal> {
+    pub(super) async fn listing(&self, service: &Service) -> Result<Listing, Refusal> {
         let texts = self.0.iter().filter(|(name, _)| name == "match[]");
         let texts = Vec::from_iter(texts.map(|(_, text)| text.as_str()));
         let bytes: usize = texts.iter().map(|text| text.len()).sum();
@@ -184,12 +184,17 @@ impl Parameters {
                 texts.len()
             )));
         }
-        let parse = |text| {
-            parse_selector(text).map_err(|error| Refusal::Invalid(format!("match[]: {error}")))
+        let parse = || {
+            let mut selectors = Selectors::default();
+            (texts.iter().map(|text| selectors.parse(text))).collect::<Result<_, _>>()
+        };
+        let selectors = match texts.iter().any(|text| text.contains('~')) {
+            true => service.compile(parse).await?,
+            false => parse(),
         };
         let (from_ms, to_ms) = self.range()?;
         Ok(Listing {
-            selectors: texts.into_iter().map(parse).collect::<Result<_, _>>()?,
+            selectors: selectors.map_err(|error| Refusal::Invalid(format!("match[]: {error}")))?,
             from_ms,
             to_ms,
         })

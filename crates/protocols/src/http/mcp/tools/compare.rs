@@ -13,7 +13,7 @@ use crate::http::mcp::arguments::{Page, Range, condition};
 use crate::http::mcp::call::Call;
 use crate::http::mcp::line::Line;
 use crate::http::mcp::report::Report;
-use crate::http::mcp::rows::{internal, select};
+use crate::http::mcp::rows::select;
 use crate::http::mcp::sample::{Counts, Sample};
 
 const SAMPLE_EVENTS: u64 = 1_000;
@@ -86,8 +86,7 @@ impl Tool for Compare {
         if let Some(note) = samples.iter().find_map(Sample::note) {
             report.note(note);
         }
-        let ranked = tokio::task::spawn_blocking(move || rank(&samples));
-        let ranked = ranked.await.map_err(internal)?;
+        let ranked = watershed_memory::request::compute(|| rank(&samples));
         if ranked.is_empty() {
             report.note("No field differs more than chance explains.");
         }

@@ -12,7 +12,6 @@ use crate::http::mcp::arguments::{Page, Range, Times};
 use crate::http::mcp::call::Call;
 use crate::http::mcp::line::{Line, TEXT_BYTES_DEFAULT};
 use crate::http::mcp::report::Report;
-use crate::http::mcp::rows::internal;
 
 const STEPS_DEFAULT: i64 = 20;
 const STEPS_MAX: i64 = 200;
@@ -91,7 +90,7 @@ impl Tool for Promql {
             }
             report
         };
-        tokio::task::spawn_blocking(work).await.map_err(internal)
+        Ok(watershed_memory::request::compute(work))
     }
 }
 

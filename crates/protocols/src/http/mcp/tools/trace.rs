@@ -53,7 +53,7 @@ impl Tool for Trace {
         .await?;
         let link = call.link("trace", &[("id", &self.trace_id)]);
         let work = move || report(&tree, link, page, self.min_duration_ms).map_err(internal);
-        tokio::task::spawn_blocking(work).await.map_err(internal)?
+        watershed_memory::request::compute(work)
     }
 }
 

@@ -75,7 +75,11 @@ struct Received {
 impl Tool for WaitFor {
     async fn run(self, call: &Call) -> Outcome {
         let seconds = count("timeout_seconds", self.timeout_seconds, TIMEOUT_SECONDS_MAX)?;
-        let mut end = Instant::now() + Duration::from_secs(seconds as u64);
+        let wait = Duration::from_secs(seconds as u64);
+        if let Some(request) = watershed_memory::request::Scope::current() {
+            request.extend(request.deadline() + wait);
+        }
+        let mut end = Instant::now() + wait;
         let mut received = Received {
             report: Report::new(call.link("explore", &[("q", &self.query)])),
             position: String::new(),

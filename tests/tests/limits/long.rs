@@ -1,0 +1,3 @@
+//! Long tests, which the gate leaves to the rotation.
+
+mod enlarged;
