@@ -1,4 +1,4 @@
-//! Every operation that reads or edits, with its input and the stored data enlarged in length, in
+//! Every operation of a tenant, with its input and the stored data enlarged in length, in
 //! count, and in both. The operations come from `docs/endpoints.md`, and their inputs from the
 //! OpenAPI document, the protos and MCP's list of tools, so new ones join by themselves.
 
@@ -20,7 +20,9 @@ use crate::limits::requests::histograms;
 use crate::limits::{JSON, post};
 
 /// The budget is the default of a container of 2 GiB. The deadline only shortens the test.
-const FLAGS: [&str; 6] = [
+const FLAGS: [&str; 8] = [
+    "--set",
+    "auth=off",
     "--set",
     "memory_budget=1GiB",
     "--set",
@@ -294,7 +296,8 @@ fn mcp_request(
     request.json(&json!({ "jsonrpc": "2.0", "id": 1, "method": method, "params": params }))
 }
 
-async fn requests(node: &Node, random: &mut Rng) -> Vec<(String, RequestBuilder)> {
+/// The requests for the endpoints with these scopes, in random order.
+async fn requests(node: &Node, scopes: &[&str], random: &mut Rng) -> Vec<(String, RequestBuilder)> {
     let builder = || {
         reqwest::Client::builder()
             .no_proxy()
@@ -311,10 +314,9 @@ async fn requests(node: &Node, random: &mut Rng) -> Vec<(String, RequestBuilder)
         Vec::new(),
     );
     for row in page.lines() {
-        let ["", method, path, "query" | "edit", ..] =
-            Vec::from_iter(row.split('|').map(str::trim))[..]
-        else {
-            continue;
+        let (method, path) = match Vec::from_iter(row.split('|').map(str::trim))[..] {
+            ["", method, path, scope, "own", ..] if scopes.contains(&scope) => (method, path),
+            _ => continue,
         };
         for size in SIZES {
             let request = match method {
@@ -330,6 +332,7 @@ async fn requests(node: &Node, random: &mut Rng) -> Vec<(String, RequestBuilder)
         .unwrap();
     let listed: Value = listed.json().await.unwrap();
     for (tool, (count, length)) in (listed["result"]["tools"].as_array().unwrap().iter())
+        .filter(|_| scopes.contains(&"query"))
         .flat_map(|tool| SIZES.map(|size| (tool, size)))
     {
         let (required, size) = (
@@ -431,23 +434,14 @@ fn assert_healthy(node: &Node, after: &str) {
     assert_eq!(stored.status, 200, "after {after}: {}", stored.body);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn node_survives_every_enlarged_operation_and_a_restart() {
-    let (dir, mut random) = (
-        tempfile::tempdir().unwrap(),
-        Rng::with_seed(watershed_tests::seed(1)),
-    );
-    let start = || Node::start(std::process::Command::new(binary()), dir.path(), &FLAGS).unwrap();
-    let mut node = start();
-    store(&node);
-    let all = requests(&node, &mut random).await;
-    assert!(all.len() > 400, "{}", all.len());
+#[expect(clippy::print_stdout, reason = "the figures of the run")]
+async fn run(node: &Node, all: Vec<(String, RequestBuilder)>) {
     let (count, mut successes, mut defects) = (all.len(), 0, Vec::new());
     let mut done = stream::iter(all)
         .map(async |(name, request)| (succeeds(request).await, name))
         .buffer_unordered(4);
     while let Some((outcome, name)) = done.next().await {
-        assert_healthy(&node, &name);
+        assert_healthy(node, &name);
         match outcome {
             Ok(is_success) => successes += usize::from(is_success),
             Err(defect) => defects.push(format!("{name}: {defect}")),
@@ -459,6 +453,20 @@ async fn node_survives_every_enlarged_operation_and_a_restart() {
     );
     assert!(defects.is_empty(), "{}", defects.join("\n"));
     assert!(successes > count / 8 && !node.log().contains("panicked"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn node_survives_every_enlarged_operation_and_a_restart() {
+    let (dir, mut random) = (
+        tempfile::tempdir().unwrap(),
+        Rng::with_seed(watershed_tests::seed(1)),
+    );
+    let start = || Node::start(std::process::Command::new(binary()), dir.path(), &FLAGS).unwrap();
+    let mut node = start();
+    store(&node);
+    let all = requests(&node, &["ingest", "query", "edit"], &mut random).await;
+    assert!(all.len() > 500, "{}", all.len());
+    run(&node, all).await;
     let plain = br#"{"groups": [{"name": "plain", "interval": "1s", "rules": [{"alert": "On", "expr": "vector(1)"}]}]}"#;
     assert_eq!(post(&node, "/v1/rules", &[JSON], plain).status, 200);
     node.kill();
@@ -472,4 +480,6 @@ async fn node_survives_every_enlarged_operation_and_a_restart() {
         groups.any(|group| group["rules"][0]["evaluated_at_ms"].as_i64() > Some(started_ms))
     })
     .await;
+    // These come last, because they delete the stored data.
+    run(&node, requests(&node, &["admin"], &mut random).await).await;
 }
