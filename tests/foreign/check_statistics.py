@@ -33,9 +33,9 @@ def load(folder: str) -> Table:
 
 
 def connect() -> duckdb.DuckDBPyConnection:
-    connection = duckdb.connect(config={"autoinstall_known_extensions": False})
+    connection = duckdb.connect(config={"autoinstall_known_extensions": False, "extension_directory": sys.prefix})
     for name in ("avro", "iceberg"):
-        import_extension(name)
+        import_extension(name, con=connection)
         connection.execute(f"LOAD {name}")
     return connection
 

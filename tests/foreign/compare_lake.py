@@ -30,9 +30,9 @@ def polars(table):
 
 
 def duck():
-    connection = duckdb.connect()
+    connection = duckdb.connect(config={"autoinstall_known_extensions": False, "extension_directory": sys.prefix})
     for name in ("avro", "iceberg"):
-        import_extension(name)
+        import_extension(name, con=connection)
         connection.execute(f"LOAD {name}")
     connection.execute("SET TimeZone = 'UTC'")
     return connection

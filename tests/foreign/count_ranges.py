@@ -13,9 +13,9 @@ from pyiceberg.table import StaticTable
 
 location, ranges = sys.argv[1], json.loads(sys.argv[2])
 table = StaticTable.from_metadata(location)
-connection = duckdb.connect(config={"autoinstall_known_extensions": False})
+connection = duckdb.connect(config={"autoinstall_known_extensions": False, "extension_directory": sys.prefix})
 for name in ("avro", "iceberg"):
-    import_extension(name)
+    import_extension(name, con=connection)
     connection.execute(f"LOAD {name}")
 
 

@@ -26,9 +26,9 @@ def duckdb(url: str, token: str, s3: dict[str, str], table: str) -> list[str]:
     from duckdb import connect
     from duckdb_extensions import import_extension
 
-    connection = connect(config={"autoinstall_known_extensions": False})
+    connection = connect(config={"autoinstall_known_extensions": False, "extension_directory": sys.prefix})
     for name in ("avro", "httpfs", "iceberg"):
-        import_extension(name)
+        import_extension(name, con=connection)
         connection.execute(f"LOAD {name}")
     endpoint = urlsplit(s3["endpoint"])
     connection.execute(

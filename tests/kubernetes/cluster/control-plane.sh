@@ -89,7 +89,7 @@ Y
   done; done
 }
 { echo ---; volumes; } | kubectl create --filename - > /dev/null
-create_bucket() { printf 's3.bucket.create -name my-bucket\ns3.bucket.list\n' | timeout 30 weed shell -master 127.0.0.1:9333 | grep size:; }
+create_bucket() { printf 's3.bucket.create -name my-bucket\ns3.bucket.list\n' | timeout 30 weed -logtostderr shell -master 127.0.0.1:9333 | grep size:; }
 within 180 create_bucket
 for n in $MACHINES; do within 180 kubectl wait --for condition=Ready "node/node-$n" --timeout 20s; done
 within 180 getent hosts kubernetes.default.svc.cluster.local

@@ -1,6 +1,7 @@
 //! SeaweedFS: the S3 server of all tests. It checks keys, and has a REST catalog.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::process::Command;
 
 use serde_json::json;
@@ -61,10 +62,16 @@ impl Seaweed {
         users.extend(VENDED.map(|id| user((id, "test"), &["Admin"])));
         let config = json!({ "identities": users }).to_string();
         std::fs::write(dir.path().join("s3.json"), config).expect("a file");
-        let ports = PORTS.map(|_| Port::reserve());
+        // A killed server of another user may have left a socket that this one cannot replace.
+        let ports = PORTS.map(|flag| {
+            let is_free = |port: &Port| socket(flag, port).is_none_or(|path| !path.exists());
+            let mut ports = std::iter::repeat_with(Port::reserve);
+            ports.find(is_free).expect("a port")
+        });
         let mut command = Command::new(foreign("seaweedfs/bin/weed"));
         command
-            .args(["server", "-dir=.", "-ip=127.0.0.1", "-master.peers=none"])
+            .args(["-logdir=.", "server", "-dir=."])
+            .args(["-ip=127.0.0.1", "-master.peers=none"])
             .args(["-master.volumeSizeLimitMB=1024", "-volume.max=100"])
             .args(["-s3", "-s3.config=s3.json"])
             .args(["-s3.localSocket=s3.sock", "-filer.localSocket=filer.sock"])
@@ -132,13 +139,16 @@ impl Seaweed {
     }
 }
 
+fn socket(flag: &str, port: &Port) -> Option<PathBuf> {
+    let part = flag.strip_suffix(".port.grpc")?;
+    Some(format!("/tmp/seaweedfs-{part}-grpc-{}.sock", port.address.port()).into())
+}
+
 impl Drop for Seaweed {
     fn drop(&mut self) {
-        for (flag, port) in PORTS.iter().zip(&self.ports) {
-            if let Some(part) = flag.strip_suffix(".port.grpc") {
-                let socket = format!("/tmp/seaweedfs-{part}-grpc-{}.sock", port.address.port());
-                std::fs::remove_file(socket).ok();
-            }
+        let ports = PORTS.iter().zip(&self.ports);
+        for path in ports.filter_map(|(flag, port)| socket(flag, port)) {
+            std::fs::remove_file(path).ok();
         }
     }
 }

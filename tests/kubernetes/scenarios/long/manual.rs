@@ -41,7 +41,7 @@ fn cluster_is_changed_scaled_stopped_and_restored() {
     cluster.follow("Restore");
     // The restored cluster needs nothing of the old one.
     cluster.sh("kubectl delete namespace watershed
-        echo 'fs.rm -r /buckets/my-bucket/watershed' | weed shell -master 127.0.0.1:9333");
+        echo 'fs.rm -r /buckets/my-bucket/watershed' | weed -logtostderr shell -master 127.0.0.1:9333");
     spans.namespace = "restored";
     spans.survive(|| ());
 }
