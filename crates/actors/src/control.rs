@@ -32,6 +32,7 @@ const LOOK_AGAIN: Duration = Duration::from_millis(2);
 pub(crate) struct ControlHandle {
     route: Route,
     group: Group,
+    store: Store,
     machine: Control,
     view: watch::Receiver<Arc<ControlView>>,
 }
@@ -45,7 +46,7 @@ impl ControlHandle {
             .map_err(|error| failed(&error))?;
         let machine = Control::default();
         let view = machine.watch();
-        let disk = Disk::new(store);
+        let disk = Disk::new(store.clone());
         let group = opening
             .group(
                 GroupId::CONTROL,
@@ -66,6 +67,7 @@ impl ControlHandle {
                 Some(reason) => StartError::Control(reason),
                 None => failed(&error),
             })?,
+            store,
             machine,
             view,
         })
@@ -206,6 +208,11 @@ impl ControlHandle {
 
     pub(crate) fn route(&self) -> &Route {
         &self.route
+    }
+
+    /// Removes the remains of purged commands from this node's files.
+    pub(crate) fn scrub(&self, lsn: Lsn) {
+        self.store.scrub(lsn);
     }
 
     pub(crate) fn machine(&self) -> &Control {

@@ -52,7 +52,10 @@ impl Tick for ControlLog {
             // A snapshot that does not fit would hold up all later writes to the log.
             Some(_) if self.storage.space().is_low() => {}
             Some(lsn) => match self.control.group().purge_upto(lsn).await {
-                Ok(()) => self.checkpoint = None,
+                Ok(()) => {
+                    self.control.scrub(lsn);
+                    self.checkpoint = None;
+                }
                 Err(error) => tracing::debug!(%error, %lsn, "the control log is not trimmed yet"),
             },
         }
