@@ -82,10 +82,15 @@ impl Seaweed {
             command.arg(format!("-{flag}={}", port.address.port()));
         }
         let mut process = Process::spawn(&mut command, None).expect("SeaweedFS runs");
-        let [s3, catalog] = [&ports[0], &ports[1]].map(|port| port.address);
+        let [s3, catalog, master] = [0, 1, 3].map(|place| ports[place].address);
         process
             .wait_for(|_| get(catalog, "/v1/config").and(get(s3, "/status")))
             .expect("SeaweedFS");
+        // Version 4.18 takes one write and holds the next until 15 s after its start (seaweedfs#8777).
+        let assigns = || get(master, &format!("/dir/assign?collection={BUCKET}")) == Some(200);
+        process
+            .wait_for(|_| (assigns() && assigns()).then_some(()))
+            .expect("SeaweedFS takes writes");
         let server = Self {
             address: s3,
             _process: process,
