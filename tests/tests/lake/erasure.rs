@@ -45,6 +45,8 @@ async fn time_travel_ends_at_the_tenants_deletion() {
         let client = node.client(tenant).await;
         node.archive(tenant, &["ann", VICTIM]).await;
         let (id, time) = newest_snapshot(&client, table).await;
+        // A snapshot of the shared table stands for its time, which must follow that of `id`.
+        node.archive("globex", &["bob"]).await;
         let (shared_id, _) = newest_snapshot(&client, "").await;
         assert_eq!(node.delete(tenant, "absent").await, 0);
         let before = format!("SELECT count(*) FROM events_at({id})");
