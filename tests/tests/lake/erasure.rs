@@ -45,7 +45,7 @@ async fn time_travel_ends_at_the_tenants_deletion() {
         let client = node.client(tenant).await;
         node.archive(tenant, &["ann", VICTIM]).await;
         let (id, time) = newest_snapshot(&client, table).await;
-        // A snapshot of the shared table stands for its time, which must follow that of `id`.
+        // A shared snapshot reads an own table as of its time, so it must follow `id`.
         node.archive("globex", &["bob"]).await;
         let (shared_id, _) = newest_snapshot(&client, "").await;
         assert_eq!(node.delete(tenant, "absent").await, 0);
