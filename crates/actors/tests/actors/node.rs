@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use watershed_actors::{
     AppendError, Cursor, Filter, Maintenance, Membership, Node, OnLag, Pages, Settings, Step,
 };
@@ -273,7 +274,10 @@ async fn a_stream_sleeps_until_something_comes_that_it_wants() {
         let filter = Arc::new(Filter::new(&wanted(topic)).expect("a filter"));
         let mut subscriber =
             node.subscribe(&pages(), tenant("a"), filter, OnLag::CatchUp, &cursors);
-        tokio::spawn(async move { subscriber.next().await })
+        let mut next = Box::pin(async move { subscriber.next().await });
+        // The first poll registers it. A task might start only after the appends.
+        assert!((&mut next).now_or_never().is_none());
+        tokio::spawn(next)
     };
     let (logs, nothing, gone) = (follow("log.n"), follow("trace.**"), follow("log.n"));
     gone.abort();
