@@ -9,7 +9,6 @@ Needs root and cgroup v1.
 
 import argparse
 import json
-import socket
 import statistics
 import subprocess
 import sys
@@ -22,7 +21,7 @@ from typing import Any
 from bucket import serve_bucket
 from cgroups import limited
 from large_queries import FUNNEL, SETTINGS, STATEMENTS
-from node import Node, print_report, serve, wait_until
+from node import Node, free_address, print_report, serve, wait_until
 
 HALF_CORE_US = 50_000
 LARGE = {
@@ -32,11 +31,6 @@ LARGE = {
     "join": STATEMENTS["join"],
 }
 SMALL = "SELECT event_name, count(*) FROM events WHERE timestamp < '2026-01-01T01:00:00Z' GROUP BY 1"
-
-
-def free_address() -> str:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return f"127.0.0.1:{listener.getsockname()[1]}"
 
 
 def ask(node: Node, name: str, end: str) -> Any:

@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import socket
 import subprocess
 import sys
 import tempfile
@@ -24,6 +25,11 @@ def wait_until(what: str, is_done: Callable[[], object], pause_s: float = 0.05) 
         if time.monotonic() > end:
             sys.exit(f"waited {WAIT_MAX_S} s until {what}")
         time.sleep(pause_s)
+
+
+def free_address() -> str:
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return f"127.0.0.1:{listener.getsockname()[1]}"
 
 
 @dataclass

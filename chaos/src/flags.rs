@@ -54,6 +54,9 @@ pub(crate) struct Flags {
     /// Delete an actor without events every few seconds, so that logs are trimmed and replicas catch up by snapshots.
     #[arg(long)]
     deletions: bool,
+    /// Grow to 16 shards and spread tenants during the load.
+    #[arg(long)]
+    reroute: bool,
     /// Keep the lake in an S3 server that is slow and fails, and spread the events over months.
     #[arg(long)]
     bucket: bool,
@@ -177,6 +180,7 @@ impl Flags {
                 own_tables: self.own_tables.clone(),
                 fail_points: FailPoints {
                     drawn_from,
+                    reroutes: self.reroute,
                     has_own_tables: !self.own_tables.is_empty(),
                     ..FailPoints::default()
                 },
@@ -190,6 +194,7 @@ impl Flags {
                 again_once_in: 10,
                 give_up_once_in: 4,
                 deletes: self.deletions,
+                reroutes: self.reroute,
             },
             plan: day.map_or_else(|| plan(seed, &bounds), |_| Vec::new()),
             day,

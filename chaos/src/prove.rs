@@ -29,7 +29,7 @@ struct Proof {
     shows: Trouble,
 }
 
-const PROOFS: [Proof; 5] = [
+const PROOFS: [Proof; 6] = [
     Proof {
         name: "an acknowledgement waits for the quorum",
         breaks: "shard::ack_before_commit=return",
@@ -41,6 +41,14 @@ const PROOFS: [Proof; 5] = [
     Proof {
         name: "a retry is recognised",
         breaks: "shard::skip_dedupe=return",
+        first: &[],
+        plan: Vec::new,
+        own_tables: &[],
+        shows: Trouble::Duplicated,
+    },
+    Proof {
+        name: "a retry is recognised after a change of the routing",
+        breaks: "shards::skip_earlier_owners=return",
         first: &[],
         plan: Vec::new,
         own_tables: &[],
@@ -204,6 +212,7 @@ fn scenario(proof: &Proof, is_broken: bool, run: String, tools: &Tools) -> Scena
             again_once_in: 10,
             give_up_once_in: 4,
             deletes: false,
+            reroutes: proof.breaks.starts_with("shards::"),
         },
         plan: (proof.plan)(),
         duration: DURATION,

@@ -28,6 +28,8 @@ pub struct Counts {
     pub attempts_failed: u64,
     /// Batches that were sent again though acknowledged.
     pub sent_again: u64,
+    /// Requests to change the routing that succeeded.
+    pub reroutings: u64,
     /// The number of times that subscriptions resumed from a token.
     pub resumed: u64,
     /// Queries that were answered during the load.
@@ -144,6 +146,7 @@ impl Report {
             unknown,
             attempts_failed,
             sent_again,
+            reroutings,
             resumed,
             queries,
             longest_silence_ms,
@@ -155,7 +158,7 @@ impl Report {
             "{sent} events sent: {acknowledged} acknowledged, {unknown} unknown; {attempts_failed} attempts failed"
         ));
         line(format!(
-            "{sent_again} batches sent again, {resumed} subscriptions resumed, {queries} queries during the load"
+            "{sent_again} batches sent again, {reroutings} changes of the routing, {resumed} subscriptions resumed, {queries} queries during the load"
         ));
         line(format!(
             "{} faults; longest time without an acknowledgement, ms: {longest_silence_ms:?}",

@@ -268,6 +268,7 @@ impl Run<'_> {
                 resumed,
                 attempts_failed,
                 sent_again,
+                reroutings: shared.reroutings(),
                 ..Counts::of(&batches)
             },
             bucket: self.bucket_counts.clone(),

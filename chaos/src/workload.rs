@@ -4,6 +4,7 @@ mod eraser;
 pub(crate) mod otlp;
 mod probe;
 mod reader;
+mod rerouter;
 mod sender;
 mod subscriber;
 mod times;
@@ -37,6 +38,8 @@ pub struct Load {
     pub give_up_once_in: u64,
     /// Whether an actor without events is deleted every few seconds.
     pub deletes: bool,
+    /// Whether shards are added and tenants spread every few seconds.
+    pub reroutes: bool,
 }
 
 /// Events of a batch.
@@ -59,6 +62,7 @@ pub struct Shared {
     /// Answers that were no acknowledgement.
     refused: AtomicU64,
     resent: AtomicU64,
+    reroutings: AtomicU64,
 }
 
 impl Shared {
@@ -75,6 +79,7 @@ impl Shared {
             all_stop: AtomicBool::new(false),
             refused: AtomicU64::new(0),
             resent: AtomicU64::new(0),
+            reroutings: AtomicU64::new(0),
         }
     }
 
@@ -82,6 +87,12 @@ impl Shared {
     #[must_use]
     pub fn refused(&self) -> u64 {
         self.refused.load(Ordering::Relaxed)
+    }
+
+    /// Requests to change the routing that succeeded.
+    #[must_use]
+    pub fn reroutings(&self) -> u64 {
+        self.reroutings.load(Ordering::Relaxed)
     }
 
     /// Acknowledged batches that were sent once more.
@@ -126,6 +137,9 @@ impl Workload {
         }
         if load.deletes {
             following.spawn(eraser::run(load.tenants.clone(), Arc::clone(shared)));
+        }
+        if load.reroutes {
+            following.spawn(rerouter::run(load.tenants.clone(), Arc::clone(shared)));
         }
         let reader = tokio::spawn(reader::read_on(load.tenants.clone(), Arc::clone(shared)));
         Self {

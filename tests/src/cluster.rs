@@ -11,9 +11,6 @@ use crate::ports::free_port;
 use crate::server::Server;
 use crate::until;
 
-/// The default number of shards.
-const SHARDS: usize = 4;
-
 /// Makes a cluster distribute every query that it can.
 pub const DISTRIBUTED: (&str, &str) = ("WATERSHED_QUERY_DISTRIBUTION_ROWS", "0");
 /// Makes every sort, join, window and grouping spill.
@@ -56,7 +53,8 @@ impl Cluster {
                 .iter()
                 .filter(|one| one.shard.is_some() && one.leader == one.node)
                 .collect();
-            let is_set = leaders.len() == SHARDS && leaders.iter().all(|one| one.voters.len() == 3);
+            let is_set = leaders.len() == now.shards as usize
+                && leaders.iter().all(|one| one.voters.len() == 3);
             settled = (now.next_step.is_empty() && is_set).then_some(now);
             settled.is_some()
         })

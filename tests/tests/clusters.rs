@@ -6,3 +6,4 @@ mod distribution;
 mod long;
 mod membership;
 mod persons;
+mod routing;

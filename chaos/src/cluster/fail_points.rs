@@ -16,6 +16,14 @@ const POINTS: [&str; 7] = [
 /// The same between the tables of a commit, where tenants have tables of their own.
 const POINTS_OF_OWN: [&str; 2] = ["lake::before_own", "lake::between_tables"];
 
+/// The same around a change of the routing.
+const POINTS_OF_ROUTING: [&str; 4] = [
+    "routing::before_founding",
+    "routing::before_change",
+    "routing::after_change",
+    "routing::before_fence",
+];
+
 const STREAM: u64 = 2;
 
 /// Fail points of all nodes, as the variable `FAILPOINTS` spells them.
@@ -29,6 +37,8 @@ pub struct FailPoints {
     pub drawn_from: Option<u64>,
     /// A commit has steps between tables.
     pub has_own_tables: bool,
+    /// The routing changes, and its steps break instead of the committer's.
+    pub reroutes: bool,
 }
 
 impl FailPoints {
@@ -39,7 +49,9 @@ impl FailPoints {
         if life == 0 && !is_healed {
             points.extend(self.first.iter().cloned());
         }
-        let drawn_of = if self.has_own_tables {
+        let drawn_of = if self.reroutes {
+            POINTS_OF_ROUTING.to_vec()
+        } else if self.has_own_tables {
             [&POINTS[..], &POINTS_OF_OWN].concat()
         } else {
             POINTS.to_vec()
@@ -79,7 +91,7 @@ mod tests {
             always: vec!["a=return".to_owned()],
             first: vec!["b=panic".to_owned()],
             drawn_from: Some(7),
-            has_own_tables: false,
+            ..FailPoints::default()
         };
         assert_eq!(points.of(0, 0, false), points.of(0, 0, false));
         assert!(points.of(0, 0, false).starts_with("a=return;b=panic;"));

@@ -112,6 +112,29 @@ mod long {
         run_alone(&["--seed", &seed, "--duration", DURATION, "--faults", FAULTS]);
     }
 
+    #[test]
+    fn growth_from_4_to_16_shards_under_faults_loses_and_repeats_nothing() {
+        let seed = seed(14).to_string();
+        let faults = "kill,partition,committer";
+        let report = run(&[
+            "--seed",
+            &seed,
+            "--duration",
+            "120s",
+            "--faults",
+            faults,
+            "--rate",
+            "200",
+            "--reroute",
+            "--deletions",
+        ]);
+        // The fifth puts a tenant on eight of 16 shards.
+        assert!(
+            report["counts"]["reroutings"].as_u64() >= Some(5),
+            "{report}"
+        );
+    }
+
     /// `wipe` comes only once, and the load is long: in this bucket a commit can take a minute, and
     /// a compaction needs two.
     #[test]

@@ -75,6 +75,8 @@ function topology(cluster) {
   /** @type {Row[]} */
   const nodes = cluster.nodes;
   /** @type {Row[]} */
+  const tenants = cluster.tenants;
+  /** @type {Row[]} */
   const replicas = cluster.replicas.filter((/** @type {Row} */ replica) => replica.shard !== null);
   const shards = [...Map.groupBy(replicas, ({ shard }) => shard)]
     .sort(([a], [b]) => a - b)
@@ -106,6 +108,22 @@ function topology(cluster) {
         },
       ]),
     ),
+    tenants.length > 0 &&
+      card(
+        heading("Tenants", muted("The busiest, and all that were spread")),
+        table(tenants, [
+          { title: "Tenant", cell: ({ tenant }) => h("b", {}, tenant) },
+          { title: "Events per minute", numeric: true, cell: (tenant) => count(tenant.events_per_minute) },
+          { title: "Shards", cell: (tenant) => tenant.shards.join(", ") },
+          {
+            title: "Led by",
+            cell: ({ leaders }) =>
+              [...new Set(leaders)].map((node) =>
+                node ? h("span", "badge", `node ${node}`) : h("span", "badge bad", "no leader"),
+              ),
+          },
+        ]),
+      ),
     card(
       heading("Shards"),
       table(shards, [

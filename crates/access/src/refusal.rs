@@ -155,6 +155,7 @@ impl From<AppendError> for Refusal {
                 retry_after,
             },
             AppendError::NotLeader { .. }
+            | AppendError::Rerouted { .. }
             | AppendError::Stopped { .. }
             | AppendError::Unknown { .. } => Self::Unavailable(reason),
         }

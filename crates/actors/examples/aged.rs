@@ -90,7 +90,7 @@ impl Generator {
         let sessions = (self.sessions_per_hour * length_us / HOUR_US).max(1);
         for number in 0..sessions {
             let batch = self.session(from_us + length_us / sessions * number);
-            let shard = ring.shard(batch.tenant(), &[]);
+            let shard = ring.owner(batch.tenant(), &[]);
             let from_seq = archived_below(&pinned.watermark, shard);
             let run = runs.entry(shard).or_insert(Rows {
                 shard,

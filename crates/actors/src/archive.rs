@@ -18,9 +18,10 @@ mod read_back;
 mod read_dead_letters;
 mod reconcile;
 mod stage;
+mod waiting;
 mod watch;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -36,7 +37,8 @@ use watershed_schema::{Epoch, Seq, ShardId};
 use watershed_supervision::restarted;
 
 use crate::control::ControlHandle;
-use crate::shard::ShardHandle;
+use crate::operator::Operator;
+use crate::shards::Shards;
 use crate::{Settings, StartError};
 
 pub use committer::MaintenanceError;
@@ -44,9 +46,9 @@ pub use error::ArchiveError;
 pub(crate) use reconcile::replace_lost_shards;
 
 use check::LakeCheck;
-use commit::Waiting;
 use maintenance::{Mandate, Scheduler, Shared};
 use merging::Merger;
+use waiting::Waiting;
 
 const TICK: Duration = Duration::from_secs(1);
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
@@ -94,7 +96,7 @@ struct Due {
 }
 
 pub(crate) struct Archiver {
-    shards: Vec<ShardHandle>,
+    shards: Shards,
     control: ControlHandle,
     lake: Arc<Lake>,
     check: LakeCheck,
@@ -113,8 +115,8 @@ pub(crate) struct Archiver {
     failures: u32,
     backoff: ExponentialBackoff,
     retry_at: Instant,
-    /// Whether the logs were brought up to the lake's watermark since this node commits.
-    recovered: bool,
+    /// The shards whose logs were brought up to the lake since this node commits.
+    recovered: BTreeSet<ShardId>,
 }
 
 fn backoff() -> ExponentialBackoff {
@@ -247,19 +249,35 @@ impl Archiver {
 
     async fn try_round(&mut self, everything: bool) -> Result<(), ArchiveError> {
         self.check_lake().await?;
-        let commits = self.control.is_leader();
-        if commits && !self.recovered {
-            commit::recover(&self.shards, &self.lake).await?;
-            dead_letters::recover(&self.shards, &self.lake).await?;
-        }
-        self.recovered = commits;
-        if !commits {
+        if !self.control.is_leader() {
+            self.recovered.clear();
             return self.stage_led(everything, &[]).await;
         }
+        let (mut waiting, mut result) = self.waiting(everything).await;
+        let new = waiting
+            .iter()
+            .filter(|of| !self.recovered.contains(&of.shard.id()));
+        let new = Vec::from_iter(new.map(|of| of.shard.clone()));
+        if !new.is_empty() {
+            commit::recover(&new, &self.lake).await?;
+            dead_letters::recover(&new, &self.lake).await?;
+            self.recovered.extend(new.iter().map(|shard| shard.id()));
+            (waiting, result) = self.waiting(everything).await;
+        }
         let epoch = self.epoch();
-        self.stage_and_commit(everything, epoch).await?;
+        self.stage_and_commit(waiting, everything, epoch)
+            .await
+            .and(result)?;
         self.maintenance.set(Mandate::Work(epoch));
         Ok(())
+    }
+
+    async fn waiting(&self, everything: bool) -> (Vec<Waiting>, Result<(), ArchiveError>) {
+        if everything {
+            return Waiting::of(self.shards.all()).await;
+        }
+        let operator = Operator::new(self.control.clone(), self.shards.clone());
+        Waiting::of_led(self.shards.all(), &operator).await
     }
 
     /// Stages the shards that this node leads. One that cannot go on does not hold up the others.
@@ -269,11 +287,11 @@ impl Archiver {
         except: &[&Waiting],
     ) -> Result<(), ArchiveError> {
         let mut staged = Ok(());
-        for shard in self.shards.clone() {
+        for shard in self.shards.clone().all() {
             if let Some(replica) = shard.leading()
                 && except.iter().all(|of| of.shard.id() != shard.id())
             {
-                staged = staged.and(self.stage(&shard, &replica, everything).await);
+                staged = staged.and(self.stage(shard, &replica, everything).await);
             }
         }
         staged
@@ -281,10 +299,10 @@ impl Archiver {
 
     async fn stage_and_commit(
         &mut self,
+        mut waiting: Vec<Waiting>,
         everything: bool,
         epoch: Epoch,
     ) -> Result<(), ArchiveError> {
-        let (mut waiting, mut result) = Waiting::of(&self.shards).await;
         let quiet = self.clock.quiet_if_due(&waiting, self.due.rows);
         let (is_flush, mut quiet) = (everything || quiet.is_some(), quiet.unwrap_or_default());
         let is_disk_low = self.check.storage.space().is_low();
@@ -301,7 +319,7 @@ impl Archiver {
             quiet.clear();
         }
         self.is_refused &= !is_flush;
-        result = self.stage_led(is_flush, &quiet).await.and(result);
+        let result = self.stage_led(is_flush, &quiet).await;
         let quiet = Vec::from_iter(quiet.iter().map(|of| of.shard.id()));
         for of in waiting
             .iter_mut()
@@ -345,7 +363,7 @@ pub(crate) struct ArchiverHandle {
     maintenance: Arc<Shared>,
     /// Maintenance, trimming, and the checks of the lake.
     tasks: Mutex<JoinSet<()>>,
-    shards: Vec<ShardHandle>,
+    shards: Shards,
     control: ControlHandle,
     lake: Arc<Lake>,
     pub(crate) merger: Merger,
@@ -353,7 +371,7 @@ pub(crate) struct ArchiverHandle {
 
 impl ArchiverHandle {
     pub(crate) async fn start(
-        shards: Vec<ShardHandle>,
+        shards: Shards,
         control: ControlHandle,
         lake: Arc<Lake>,
         settings: &Settings,
@@ -399,7 +417,7 @@ impl ArchiverHandle {
             failures: 0,
             backoff: backoff(),
             retry_at: Instant::now(),
-            recovered: false,
+            recovered: BTreeSet::new(),
         };
         check
             .at_start(archiver.due, control.epoch())

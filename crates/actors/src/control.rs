@@ -52,7 +52,7 @@ impl ControlHandle {
                 GroupId::CONTROL,
                 &disk,
                 Box::new(machine.clone()),
-                is_founder,
+                &Vec::from_iter(is_founder.then_some(opening.me)),
             )
             .await;
         let route = Route::new(
@@ -102,22 +102,18 @@ impl ControlHandle {
         Ok(self.view())
     }
 
-    /// Waits until the view has every tenant that was spread before now. A replica whose disk hangs
-    /// applies nothing more, but that set only grows, so its size shows whether it is current.
+    /// Waits until the view has every change of the routing before now. A replica whose disk hangs
+    /// applies nothing more, but the routing's size shows whether it is current.
     pub(crate) async fn fresh_routing(&self) -> Result<(), GroupError> {
-        self.catch_up(|spread| self.group.is_stalled() && self.spread_tenants() >= spread)
+        self.catch_up(|size| self.group.is_stalled() && self.view().routing.size() >= size)
             .await
     }
 
-    pub(crate) fn spread_tenants(&self) -> u64 {
-        self.view().spread.len() as u64
-    }
-
-    /// Waits for the leader's last entry, or until `is_enough` accepts its number of spread tenants.
+    /// Waits for the leader's last entry, or until `is_enough` accepts the size of its routing.
     async fn catch_up(&self, is_enough: impl Fn(u64) -> bool) -> Result<(), GroupError> {
         let end = Instant::now() + FRESH_DEADLINE;
-        let (wanted, spread) = self.leaders_index().await?;
-        while self.group.status().applied < Some(wanted) && !spread.is_some_and(&is_enough) {
+        let (wanted, size) = self.leaders_index().await?;
+        while self.group.status().applied < Some(wanted) && !size.is_some_and(&is_enough) {
             if Instant::now() > end {
                 return Err(GroupError::NoLeader(FRESH_DEADLINE));
             }
@@ -142,7 +138,7 @@ impl ControlHandle {
                 .await;
             let answer = requested.map_err(|_elsewhere| no_leader())?;
             let last = Lsn(answer.positions.unwrap_or_default().tail_seq);
-            Ok((last, answer.spread_tenants))
+            Ok((last, answer.routing_size))
         };
         self.route
             .until_led(FRESH_DEADLINE, no_leader, attempt, |_| true)
@@ -175,7 +171,7 @@ impl ControlHandle {
     pub(crate) async fn spread(&self, tenants: &[TenantId]) -> Result<(), StartError> {
         for tenant in tenants
             .iter()
-            .filter(|tenant| !self.view().spread.contains(*tenant))
+            .filter(|tenant| !self.view().routing.was_spread_over_all(tenant))
         {
             let command = Command::Spread(SpreadTenant {
                 tenant: tenant.as_str().to_owned(),
@@ -185,7 +181,11 @@ impl ControlHandle {
                 tokio::time::sleep(PROPOSE_AGAIN).await;
             }
         }
-        let all = self.wait_for(|view| tenants.iter().all(|tenant| view.spread.contains(tenant)));
+        let all = self.wait_for(|view| {
+            tenants
+                .iter()
+                .all(|tenant| view.routing.was_spread_over_all(tenant))
+        });
         tokio::select! {
             biased;
             _ = all => Ok(()),
@@ -220,6 +220,18 @@ impl ControlHandle {
     }
 
     /// Returns when the replica has stopped, with the reason.
+    /// The nodes that found a shard's group together if it has no log yet; none if a new replica must
+    /// wait for the leader. A shard that is not in use has no events that a second founding could lose.
+    pub(crate) fn founders(&self, shard: ShardId) -> Vec<NodeId> {
+        let view = self.view();
+        let is_new = shard.0 >= view.routing.shards() || self.holds_alone(shard);
+        if is_new {
+            view.replicas_of(shard).to_vec()
+        } else {
+            Vec::new()
+        }
+    }
+
     pub(crate) async fn stopped(&self) -> StartError {
         let mut leader = self.group.watch_leader();
         while leader.changed().await.is_some() {}

@@ -1,26 +1,29 @@
-//! The controller: on the control group's leader, moves replicas and leaders towards where they should be.
+//! The controller: on the control group's leader, moves replicas and leaders towards where they should be, and spreads busy tenants.
 //!
 //! It keeps no plan: each step is computed from fresh reports, so a new leader continues where the old one stopped.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ractor::ActorProcessingErr;
-use watershed_cluster::{CONTROL_REVISION, GroupError, Step, next_step, own_minimum};
+use watershed_cluster::{ControlView, GroupError, Step, minimum_for, next_step, spread_step};
 use watershed_schema::NodeId;
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{AssignShard, NodeState, ReplicaStatus};
 
-use crate::OperatorError;
 use crate::control::ControlHandle;
-use crate::operator::Operator;
+use crate::operator::{Operator, Reports};
 use crate::status::{of_control, seen};
 use crate::tick::Tick;
+use crate::{OperatorError, Threshold};
 
 /// The steps between two checks of which nodes are reachable.
 const STEPS_MAX: usize = 8;
 /// A node that has been silent for so long is given up: others get its replicas.
 const GIVEN_UP: Duration = Duration::from_secs(300);
+/// The time between two reports while nothing is to be done, and the members are the same.
+const REST: Duration = Duration::from_secs(2);
 
 pub(crate) struct Controller {
     control: ControlHandle,
@@ -29,15 +32,20 @@ pub(crate) struct Controller {
     last_seen: BTreeMap<NodeId, Instant>,
     /// The step that failed last; its retries are not logged.
     failed: Option<Step>,
+    threshold: Threshold,
+    /// When the last reports had nothing to do, and the cluster at that time.
+    settled: Option<(Instant, Arc<ControlView>)>,
 }
 
 impl Controller {
-    pub(crate) fn new(control: ControlHandle, operator: Operator) -> Self {
+    pub(crate) fn new(control: ControlHandle, operator: Operator, threshold: Threshold) -> Self {
         Self {
             control,
             operator,
             last_seen: BTreeMap::new(),
             failed: None,
+            threshold,
+            settled: None,
         }
     }
 
@@ -75,8 +83,18 @@ impl Controller {
         if let Err(error) = self.learners(&alive).await {
             tracing::debug!(%error, "a node does not follow the control group yet");
         }
+        let view = self.control.view();
+        let is_resting = |(at, then): &(Instant, Arc<ControlView>)| {
+            at.elapsed() < REST
+                && then.nodes == view.nodes
+                && then.shards == view.shards
+                && then.minimum == view.minimum
+        };
+        if self.settled.as_ref().is_some_and(is_resting) {
+            return;
+        }
         for _ in 0..STEPS_MAX {
-            let replicas = self.operator.replicas().await;
+            let Reports { replicas, rates } = self.operator.reports().await;
             if !self.is_in_charge() {
                 return;
             }
@@ -86,9 +104,17 @@ impl Controller {
                 .iter()
                 .map(|replica| NodeId(replica.node))
                 .collect();
-            let view = self.control.view();
-            let Some(step) = next_step(&view, &alive, &(&alive - &reported), &seen(&replicas))
-            else {
+            let (view, silent, seen) = (self.control.view(), &alive - &reported, seen(&replicas));
+            let applies = self.threshold.is_set || view.spreads_by_default;
+            let threshold = if applies {
+                self.threshold.events_per_minute
+            } else {
+                0
+            };
+            let step = spread_step(&view, &rates, threshold, &seen);
+            let Some(step) = step.or_else(|| next_step(&view, &alive, &silent, &seen)) else {
+                let is_whole = silent.is_empty() && seen.len() > view.shards.len();
+                self.settled = is_whole.then(|| (Instant::now(), view));
                 return;
             };
             let explained = view.explain(&step);
@@ -104,25 +130,23 @@ impl Controller {
         }
     }
 
-    /// Raises the minimum version once every member runs this revision. Its announcement is not
-    /// enough, because a node may have gone back to release 0.1.0 since.
+    /// Raises the minimum version to that of the oldest member. Its announcement is not enough,
+    /// because a node may have gone back to release 0.1.0 since.
     async fn raise_minimum(&self, replicas: &[ReplicaStatus]) {
         let view = self.control.view();
-        let is_upgraded = |node| {
-            of_control(replicas, node).is_some_and(|report| report.revision >= CONTROL_REVISION)
-        };
-        if view.minimum.revision >= CONTROL_REVISION
-            || view.revision() < CONTROL_REVISION
-            || !view.current_nodes().all(|(node, _)| is_upgraded(node))
-        {
+        let running = |(node, _)| of_control(replicas, node).map_or(0, |report| report.revision);
+        let revision = view
+            .current_nodes()
+            .map(running)
+            .fold(view.revision(), u32::min);
+        let Some(minimum) =
+            minimum_for(revision).filter(|new| new.revision > view.minimum.revision)
+        else {
             return;
-        }
-        let command = Command::RaiseMinimum(own_minimum());
-        if let Ok(Ok(_)) = self.control.propose(command).await {
-            tracing::debug!(
-                version = own_minimum().version,
-                "raised the minimum version"
-            );
+        };
+        let version = minimum.version.clone();
+        if let Ok(Ok(_)) = self.control.propose(Command::RaiseMinimum(minimum)).await {
+            tracing::debug!(version, "raised the minimum version");
         }
     }
 
@@ -165,6 +189,8 @@ impl Controller {
             }
             Step::Voters { group, voters } => self.operator.voters(group, voters).await,
             Step::Transfer { group, to } => self.operator.transfer(group, to).await,
+            Step::Use { shards } => self.operator.use_shards(shards).await,
+            Step::Spread { tenant, places } => self.operator.place(&tenant, &places).await,
             Step::Retire { node, state } => self.operator.set_state(node, state).await,
         }
     }

@@ -60,6 +60,9 @@ pub enum OperatorError {
     /// A majority is unreachable.
     #[error("{0}")]
     NoQuorum(String),
+    /// Some nodes must be upgraded or started first.
+    #[error("{0}")]
+    NotYet(String),
     /// The group did not make the change.
     #[error(transparent)]
     Group(#[from] GroupError),

@@ -136,9 +136,8 @@ impl Health {
                 replica: route.member_of(id).as_ref().map(ReplicaHealth::of),
             }
         };
-        let shards = (0..)
+        let shards = (0..view.routing.shards())
             .map(ShardId)
-            .take(view.shards.len())
             .map(GroupId::of_shard);
         let voters = route.voters_of(GroupId::CONTROL);
         let members = view.current_nodes().filter(|(id, node)| {

@@ -35,7 +35,7 @@ pub enum IngestError {
     Panicked,
 }
 
-type Work = Box<dyn FnOnce(Arc<Shards>) + Send>;
+type Work = Box<dyn FnOnce(Shards) + Send>;
 
 pub(crate) struct Job(Work);
 
@@ -45,14 +45,14 @@ struct IngestActor;
 
 impl Actor for IngestActor {
     type Msg = Job;
-    type State = Arc<Shards>;
-    type Arguments = Arc<Shards>;
+    type State = Shards;
+    type Arguments = Shards;
 
     async fn pre_start(
         &self,
         _: ActorRef<Job>,
-        shards: Arc<Shards>,
-    ) -> Result<Arc<Shards>, ActorProcessingErr> {
+        shards: Shards,
+    ) -> Result<Shards, ActorProcessingErr> {
         Ok(shards)
     }
 
@@ -60,9 +60,9 @@ impl Actor for IngestActor {
         &self,
         _: ActorRef<Job>,
         Job(work): Job,
-        shards: &mut Arc<Shards>,
+        shards: &mut Shards,
     ) -> Result<(), ActorProcessingErr> {
-        work(Arc::clone(shards));
+        work(shards.clone());
         Ok(())
     }
 }
@@ -76,20 +76,15 @@ pub(crate) struct Ingest {
 impl Ingest {
     pub(crate) async fn start(
         count: usize,
-        shards: &Arc<Shards>,
+        shards: &Shards,
         supervisor: &ActorCell,
     ) -> Result<Self, ractor::SpawnErr> {
         let mut actors = Vec::new();
         for _ in 0..count.max(1) {
             actors.push(
-                IngestActor::spawn_linked(
-                    None,
-                    IngestActor,
-                    Arc::clone(shards),
-                    supervisor.clone(),
-                )
-                .await?
-                .0,
+                IngestActor::spawn_linked(None, IngestActor, shards.clone(), supervisor.clone())
+                    .await?
+                    .0,
             );
         }
         Ok(Self {

@@ -7,6 +7,7 @@ use parking_lot::RwLock;
 use watershed_cluster::Group;
 use watershed_schema::{GroupId, NodeId, ShardId};
 
+use crate::rates::Rates;
 use crate::replica::Replica;
 use crate::{Backlog, Budget};
 
@@ -18,6 +19,7 @@ struct Inner {
     me: NodeId,
     budget: Budget,
     backlog: Backlog,
+    rates: Rates,
     open: RwLock<Open>,
 }
 
@@ -34,6 +36,7 @@ impl Local {
             me,
             budget,
             backlog,
+            rates: Rates::new(),
             open: RwLock::default(),
         }))
     }
@@ -48,6 +51,10 @@ impl Local {
 
     pub(crate) fn backlog(&self) -> &Backlog {
         &self.0.backlog
+    }
+
+    pub(crate) fn rates(&self) -> &Rates {
+        &self.0.rates
     }
 
     pub(crate) fn begin_stop(&self) {

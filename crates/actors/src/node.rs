@@ -1,4 +1,4 @@
-//! Everything local: the shards of this node, the ring, the budget, the actors.
+//! Everything local: the shards of this node, the routing, the budget, the actors.
 
 mod lake;
 
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ractor::{Actor as _, ActorRef};
-use watershed_cluster::{ControlView, Pulse, Ring};
+use watershed_cluster::{ControlView, Pulse, Routing};
 use watershed_lake::Lake;
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{FoundCluster, JoinNode};
@@ -26,7 +26,7 @@ use crate::replica_manager::ReplicaManager;
 use crate::retention::Retention;
 use crate::shard::ShardHandle;
 use crate::shards::Shards;
-use crate::subscriber::{Cursor, Filter, Hub, OnLag, Pages, Subscriber};
+use crate::subscriber::{Course, Filter, Hub, OnLag, Pages, Subscriber};
 use crate::supervisor::{self, Supervisor};
 use crate::table_log::TableLog;
 use crate::tick::{Now, Tick as _};
@@ -97,7 +97,7 @@ struct Inner {
     controller: ActorRef<Now>,
     retention: Option<ActorRef<Now>>,
     operator: Operator,
-    shards: Arc<Shards>,
+    shards: Shards,
     ingest: Ingest,
     hub: Hub,
     storage: crate::Storage,
@@ -146,19 +146,19 @@ impl Node {
         let replica_manager = ReplicaManager::new(opening.clone(), control.clone());
         replica_manager.open().await?;
         let replica_manager = replica_manager.start(supervisor.get_cell()).await?;
-        let shards = Arc::new(Shards::new(&opening, &control));
-        let operator = Operator::new(control.clone(), shards.handles.clone());
-        let controller = Controller::new(control.clone(), operator.clone())
+        let shards = Shards::new(&opening, &control);
+        let operator = Operator::new(control.clone(), shards.clone());
+        let controller = Controller::new(control.clone(), operator.clone(), settings.threshold)
             .start(supervisor.get_cell())
             .await?;
         control.spread(&settings.high_volume).await?;
         shards.ready().await;
         let archiver = match lake {
             Some(lake) => {
-                let shards = shards.handles.clone();
                 let cell = supervisor.get_cell();
                 let archiver = Arc::new(
-                    ArchiverHandle::start(shards, control.clone(), lake, &settings, &cell).await?,
+                    ArchiverHandle::start(shards.clone(), control.clone(), lake, &settings, &cell)
+                        .await?,
                 );
                 gateway.open_lake(Arc::clone(&archiver));
                 Some(archiver)
@@ -167,14 +167,10 @@ impl Node {
         };
         let mut retention = None;
         if archiver.is_none() {
-            let task = Retention::new(
-                control.clone(),
-                shards.handles.clone(),
-                settings.storage.clone(),
-            );
+            let task = Retention::new(control.clone(), shards.clone(), settings.storage.clone());
             retention = Some(task.start(supervisor.get_cell()).await?);
         }
-        let hub = Hub::start(shards.handles.clone(), supervisor.get_cell()).await?;
+        let hub = Hub::start(shards.clone(), supervisor.get_cell()).await?;
         let ingest = Ingest::start(settings.ingest_actors, &shards, &supervisor.get_cell()).await?;
         let inner = Inner {
             gateway,
@@ -265,21 +261,21 @@ impl Node {
 
     /// Which shard owns what.
     #[must_use]
-    pub fn ring(&self) -> Arc<Ring> {
-        self.inner.shards.ring()
+    pub fn routing(&self) -> Arc<Routing> {
+        self.inner.shards.routing().0
     }
 
     /// Which shard owns what, with everything that was decided before now.
     ///
     /// # Errors
     /// When the control group has no leader.
-    pub async fn fresh_ring(&self) -> Result<Arc<Ring>, ReadError> {
+    pub async fn fresh_routing(&self) -> Result<Arc<Routing>, ReadError> {
         self.inner
             .control
             .fresh_routing()
             .await
             .map_err(|error| ReadError::NoLeader(error.to_string()))?;
-        Ok(self.ring())
+        Ok(self.routing())
     }
 
     /// Waits until this node has all of the control state that was decided before now.
@@ -298,10 +294,10 @@ impl Node {
         self.inner.gateway.local.replicas()
     }
 
-    /// The shards of the cluster, by number.
+    /// The shards in use, by number. A later call may return more.
     #[must_use]
     pub fn shards(&self) -> &[ShardHandle] {
-        &self.inner.shards.handles
+        self.inner.shards.all()
     }
 
     /// Routes a batch and appends its parts; returns when all are committed.
@@ -324,7 +320,7 @@ impl Node {
         self.inner.ingest.run(decode, permit).await
     }
 
-    /// A stream of a tenant's events from these cursors on, one for each shard that is to be followed.
+    /// A stream of a tenant's events in the shards of `course`.
     ///
     /// `filter` only decides when the stream is woken: steps contain other events too.
     #[must_use]
@@ -334,16 +330,16 @@ impl Node {
         tenant: TenantId,
         filter: Arc<Filter>,
         on_lag: OnLag,
-        cursors: &[Cursor],
+        course: Course,
     ) -> Subscriber {
         Subscriber::new(
             self.inner.hub.clone(),
-            self.shards(),
+            self.inner.shards.clone(),
             pages.clone(),
             tenant,
             filter,
             on_lag,
-            cursors,
+            course,
         )
     }
 

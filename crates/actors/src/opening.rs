@@ -33,8 +33,8 @@ impl Opening {
         crate::seed::shard_file(&self.data_dir, id)
     }
 
-    /// Opens a shard's file, joins its Raft group and starts its actor. `is_founder`: this node holds it alone.
-    pub(crate) async fn shard(&self, id: ShardId, is_founder: bool) -> Result<(), StartError> {
+    /// Opens a shard's file, joins its Raft group and starts its actor.
+    pub(crate) async fn shard(&self, id: ShardId, founders: &[NodeId]) -> Result<(), StartError> {
         let failed = |reason: String| StartError::Shard {
             shard: id,
             reason: format!(
@@ -54,7 +54,7 @@ impl Opening {
             store: store.clone(),
         });
         let group = self
-            .group(GroupId::of_shard(id), &disk, state, is_founder)
+            .group(GroupId::of_shard(id), &disk, state, founders)
             .await
             .map_err(|error| failed(error.to_string()))?;
         let backlog = self.local.backlog().clone();
@@ -118,7 +118,7 @@ impl Opening {
         id: GroupId,
         disk: &Arc<Disk>,
         state: Box<dyn StateMachine>,
-        is_founder: bool,
+        founders: &[NodeId],
     ) -> Result<Group, GroupError> {
         let store = Arc::new(GroupStore(Arc::clone(disk)));
         let transport: Arc<dyn Transport> = Arc::new(ByPeers(Arc::clone(&self.peers)));
@@ -134,8 +134,10 @@ impl Opening {
         .await?;
         self.local.open_group(id, group.clone());
         // A founder that others have joined since waits for an election like them.
-        if is_founder && group.status().voters.iter().all(|voter| *voter == self.me) {
-            group.bootstrap(&[self.me]).await?;
+        if founders.contains(&self.me)
+            && group.status().voters.iter().all(|voter| *voter == self.me)
+        {
+            group.bootstrap(founders).await?;
         }
         Ok(group)
     }

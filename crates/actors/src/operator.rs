@@ -1,6 +1,8 @@
 //! Administrative operations on the cluster, from any node: for the controller and for operators.
 
-use std::collections::BTreeSet;
+mod routing;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -8,18 +10,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use prost::Message as _;
-use watershed_cluster::{GroupError, Node, next_step, release_name};
+use watershed_cluster::{GroupError, Node, Outcome, next_step, release_name};
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{
     DescribeClusterResponse, NodeState, NodeStatus, PeerTransfer, PeerVoters, ReplicaStatus,
     SetNodeState,
 };
-use watershed_schema::{GroupId, NodeId};
+use watershed_schema::{GroupId, NodeId, TenantId};
 
 use crate::control::ControlHandle;
 use crate::health::{Health, group_names};
 use crate::route::Route;
 use crate::shard::ShardHandle;
+use crate::shards::Shards;
 use crate::status::seen;
 use crate::{Method, OperatorError, members, status};
 
@@ -29,18 +32,27 @@ const CHANGE_DEADLINE: Duration = Duration::from_secs(30);
 const STATE_DEADLINE: Duration = Duration::from_secs(5);
 const STATUS_DEADLINE: Duration = Duration::from_secs(1);
 
+/// The reports of the nodes.
+#[derive(Debug, Default)]
+pub struct Reports {
+    /// Every replica, as its node sees it.
+    pub replicas: Vec<ReplicaStatus>,
+    /// The events of the busiest tenants in the last minute.
+    pub rates: BTreeMap<TenantId, u64>,
+}
+
 /// Cheap to clone.
 #[derive(Clone)]
 pub struct Operator {
     control: ControlHandle,
-    shards: Vec<ShardHandle>,
+    shards: Shards,
     /// Set once this node has had all its replicas. It stays set: replicas that are due later, after
     /// another node's failure, must not make every node unready.
     has_caught_up: Arc<AtomicBool>,
 }
 
 impl Operator {
-    pub(crate) fn new(control: ControlHandle, shards: Vec<ShardHandle>) -> Self {
+    pub(crate) fn new(control: ControlHandle, shards: Shards) -> Self {
         Self {
             control,
             shards,
@@ -53,19 +65,19 @@ impl Operator {
             None => Some(self.control.route()),
             Some(shard) => self
                 .shards
+                .all()
                 .get(usize::from(shard.0))
                 .map(ShardHandle::route),
         }
     }
 
-    /// Every replica, as its node sees it; those of nodes that do not answer are missing.
-    pub async fn replicas(&self) -> Vec<ReplicaStatus> {
+    /// Asks all nodes; those that do not answer are missing.
+    pub async fn reports(&self) -> Reports {
         let route = self.control.route();
         let report_of = async |node: NodeId| {
-            let requested = route
-                .request_node(node, Method::Replicas, Bytes::new(), STATUS_DEADLINE)
-                .await;
-            requested.map(|answer| answer.replicas).unwrap_or_default()
+            let requested =
+                route.request_node(node, Method::Replicas, Bytes::new(), STATUS_DEADLINE);
+            requested.await.unwrap_or_default()
         };
         let others = self
             .control
@@ -73,15 +85,22 @@ impl Operator {
             .into_iter()
             .filter(|(node, _)| self.control.is_reachable(*node));
         let reported = join_all(others.map(|(node, _)| report_of(node))).await;
-        status::replicas(&route.local)
-            .into_iter()
-            .chain(reported.into_iter().flatten())
-            .collect()
+        let mut all = Reports::default();
+        for report in [status::report(&route.local)].into_iter().chain(reported) {
+            all.replicas.extend(report.replicas);
+            for rate in report.rates {
+                if let Ok(tenant) = TenantId::new(&rate.tenant) {
+                    *all.rates.entry(tenant).or_default() += rate.events;
+                }
+            }
+        }
+        all
     }
 
     /// The nodes, replicas and problems of the cluster.
     pub async fn describe(&self) -> DescribeClusterResponse {
-        let (replicas, health, mut nodes) = (self.replicas().await, self.health(), self.nodes());
+        let Reports { replicas, rates } = self.reports().await;
+        let (health, mut nodes) = (self.health(), self.nodes());
         // A node that went back to release 0.1.0 does not announce that.
         for node in &mut nodes {
             if let Some(report) = status::of_control(&replicas, NodeId(node.node)) {
@@ -94,6 +113,8 @@ impl Operator {
             next_step: self.next_step(&replicas).unwrap_or_default(),
             outages: health.outages(),
             warnings: [health.warnings(), health.failing_jobs(true)].concat(),
+            shards: health.view.routing.shards().into(),
+            tenants: routing::tenants(&health.view.routing, rates, &seen(&replicas)),
             nodes,
             replicas,
         }
@@ -171,6 +192,9 @@ impl Operator {
         if let Some(step) = next_step(view, &all, silent, &seen) {
             return Some(view.explain(&step));
         }
+        if usize::from(view.routing.shards()) < view.shards.len() && silent.is_empty() {
+            return Some("elect the leaders of the new shards".to_owned());
+        }
         let later = next_step(view, &(&all - silent), &BTreeSet::new(), &seen)?;
         Some(format!(
             "wait for {missing}; after five minutes or `watershed cluster remove`, {}",
@@ -182,15 +206,16 @@ impl Operator {
     pub async fn resign(&self) {
         self.control.route().local.begin_stop();
         let hand_over = async |route: &Route| {
-            if let Some(group) = route.group()
-                && let Some(to) = group.successor()
+            let Some(group) = route.group() else { return };
+            group.wake().await;
+            if let Some(to) = group.successor()
                 && let Err(error) = group.transfer_leader(to).await
             {
                 tracing::debug!(group = %route.id, %to, %error, "leadership was not transferred");
             }
         };
         let mut transfers = vec![hand_over(self.control.route())];
-        for shard in &self.shards {
+        for shard in self.shards.all() {
             transfers.push(hand_over(shard.route()));
         }
         join_all(transfers).await;
@@ -206,23 +231,27 @@ impl Operator {
             node: node.0,
             state: state.into(),
         });
-        let attempt = |_leader, _left| self.control.propose(command.clone());
-        // The command is idempotent, so an unknown outcome is retried too.
-        let again = |error: &GroupError| !matches!(error, GroupError::Stopped(_));
-        let applied = self
-            .control
-            .route()
-            .until_led(STATE_DEADLINE, || NO_LEADER, attempt, again)
-            .await;
-        match applied {
-            Ok(Err(_)) if state != NodeState::Removed => {
+        match self.command(command).await? {
+            Err(_) if state != NodeState::Removed => {
                 Err(OperatorError::Invalid(format!("node: {node} was removed")))
             }
-            Ok(_) => Ok(()),
-            Err(_) if !self.health().has_quorum() => {
-                Err(OperatorError::NoQuorum(self.health().outages().join("; ")))
-            }
-            Err(error) => Err(error.into()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Proposes an idempotent command, again after an unknown outcome.
+    async fn command(&self, command: Command) -> Result<Outcome, OperatorError> {
+        let attempt = |_leader, _left| self.control.propose(command.clone());
+        let again = |error: &GroupError| !matches!(error, GroupError::Stopped(_));
+        let route = self.control.route();
+        let applied = route.until_led(STATE_DEADLINE, || NO_LEADER, attempt, again);
+        applied.await.map_err(|error| self.unavailable(error))
+    }
+
+    fn unavailable(&self, error: GroupError) -> OperatorError {
+        match self.health() {
+            health if health.has_quorum() => error.into(),
+            health => OperatorError::NoQuorum(health.outages().join("; ")),
         }
     }
 

@@ -51,6 +51,8 @@ pub enum Method {
     StaleHeads = 61,
     /// Merge data files; [`watershed_schema::proto::PeerMerge`].
     Merge = 62,
+    /// Log a fence and look up ids; [`watershed_schema::proto::PeerFence`].
+    Fence = 63,
 }
 
 impl Method {
@@ -73,7 +75,7 @@ impl Method {
                 Self::RecentIds,
                 Self::Coverage,
             ])
-            .chain([Self::StaleScan, Self::StaleHeads, Self::Merge])
+            .chain([Self::StaleScan, Self::StaleHeads, Self::Merge, Self::Fence])
             .find(|method| *method as u8 == number)
     }
 
@@ -82,9 +84,13 @@ impl Method {
         !matches!(self, Self::Transfer | Self::Maintenance)
     }
 
-    /// Whether its answer may be large.
+    /// Whether its answer to a request of this size may be large.
     #[must_use]
-    pub fn is_bulky(self) -> bool {
+    pub fn is_bulky(self, request_bytes: usize) -> bool {
+        // Without an id the answer lists all fences; otherwise it has at most two bytes for each id of 16.
+        if self == Self::Fence {
+            return !(16..24 << 10).contains(&request_bytes);
+        }
         use Method::{DeadLetters, Heads, Maintenance, Replicas, Scan, Staged};
         matches!(
             self,

@@ -23,7 +23,7 @@ use watershed_schema::{EntryKind, NodeId, Seq, ShardId};
 
 pub use shard::ShardPlan;
 
-use crate::seed::control_file;
+use crate::seed::{control_file, shard_file};
 use crate::store::{Disk, GroupStore};
 
 /// A stored control log, including entries that may not be committed.
@@ -134,7 +134,7 @@ impl Plan {
                 target.node
             )));
         }
-        let shards = (0..).map(ShardId).take(view.shards.len());
+        let shards = (0..view.routing.shards()).map(ShardId);
         Ok(Self {
             shards: shards
                 .map(|shard| ShardPlan::new(shard, survivors, lake))
@@ -184,11 +184,18 @@ impl Plan {
         }));
         for shard in &self.shards {
             shard.execute(&self.target).await?;
-            commands.push(Command::Assign(AssignShard {
-                shard: shard.shard.0.into(),
-                nodes: vec![me.0],
-            }));
         }
+        let all = (0..).map(ShardId).take(self.control.view.shards.len());
+        for shard in all.clone().skip(self.shards.len()) {
+            // Not in use yet, so it is founded again.
+            set_aside(&shard_file(&self.target.folder, shard))?;
+        }
+        commands.extend(all.map(|shard| {
+            Command::Assign(AssignShard {
+                shard: shard.0.into(),
+                nodes: vec![me.0],
+            })
+        }));
         let entries = commands
             .into_iter()
             .map(|command| {

@@ -7,6 +7,7 @@ pub(crate) mod actor;
 mod ages;
 pub(crate) mod dedupe;
 mod error;
+pub(crate) mod fences;
 mod horizon;
 pub(crate) mod machine;
 mod recent;
@@ -24,13 +25,13 @@ use watershed_hot::{ScanRequest, Store};
 use watershed_schema::{EventBatch, Lsn, NodeId, Positions, Seq, ShardId, Term, proto};
 
 pub use error::{AppendError, ReadError};
-pub(crate) use types::StagedFiles;
 pub use types::{Appended, Erased, Page};
+pub(crate) use types::{Piece, StagedFiles};
 
-use self::actor::ShardMessage;
+use self::actor::{Reply, ShardMessage};
 use self::machine::Committed;
 use crate::store::Disk;
-use crate::{Backlog, Permit, Storage};
+use crate::{Backlog, Storage};
 
 /// Longest wait of an append for its commit; the outcome is unknown after it.
 pub(crate) const APPEND_DEADLINE: Duration = Duration::from_secs(10);
@@ -158,7 +159,7 @@ impl Replica {
     pub(crate) fn recent_ids(&self) -> proto::RecentIds {
         let state = self.committed.state();
         let tail = state.positions.tail();
-        state.dedupe.export(Lsn(u64::MAX), tail, u64::MAX)
+        state.recent_ids(Lsn(u64::MAX), tail, u64::MAX)
     }
 
     /// The term in which this node leads, if it does. A term has only one leader.
@@ -200,22 +201,6 @@ impl Replica {
         }
     }
 
-    /// Like [`Self::append`], but does not wait for a quorum that has stopped answering.
-    pub(crate) async fn append_in_contact(
-        &self,
-        batch: Arc<EventBatch>,
-        permit: Arc<Permit>,
-    ) -> Result<Appended, AppendError> {
-        self.while_in_contact(self.append(batch, permit))
-            .await
-            .unwrap_or_else(|| {
-                Err(AppendError::Unknown {
-                    shard: self.id,
-                    reason: NO_CONTACT.to_owned(),
-                })
-            })
-    }
-
     /// Whether it has caught up once: only then is it made a voter.
     pub(crate) fn is_voter(&self) -> bool {
         self.group.votes()
@@ -237,11 +222,7 @@ impl Replica {
     ///
     /// # Errors
     /// [`AppendError`]; only `Unknown` may have written something.
-    pub(crate) async fn append(
-        &self,
-        batch: Arc<EventBatch>,
-        permit: Arc<Permit>,
-    ) -> Result<Appended, AppendError> {
+    pub(crate) async fn append(&self, piece: Piece) -> Result<Appended, AppendError> {
         let shard = self.id;
         if let Some(reason) = self.storage.refusal() {
             return Err(AppendError::ArchiveBehind {
@@ -250,7 +231,7 @@ impl Replica {
                 retry_after: APPEND_DEADLINE,
             });
         }
-        if self.disk.is_full() || !self.storage.space().admit(batch.body().len()) {
+        if self.disk.is_full() || !self.storage.space().admit(piece.batch.body().len()) {
             return Err(AppendError::DiskFull {
                 shard,
                 retry_after: DISK_FULL_RETRY,
@@ -263,18 +244,51 @@ impl Replica {
                 retry_after: full.retry_after,
             });
         }
+        self.request(|reply| ShardMessage::Append(piece, reply))
+            .await
+    }
+
+    /// On the leader: logs a fence unless it has one, and then looks the ids up.
+    pub(crate) async fn fence(
+        &self,
+        fence: &proto::PeerFence,
+    ) -> Result<proto::PeerFenced, AppendError> {
+        if self.positions().generation() < fence.generation {
+            self.request(|reply| ShardMessage::Fence(fence.generation, reply))
+                .await?;
+        }
+        let state = self.committed.state();
+        let ids = (0..).zip(fence.ids.as_chunks().0);
+        let known = ids.filter(|(_, id)| state.dedupe.contains(u128::from_le_bytes(**id)));
+        let oldest = state.dedupe.start().unwrap_or(Seq(u64::MAX));
+        Ok(proto::PeerFenced {
+            known: known.map(|(index, _)| index).collect(),
+            oldest_generation: state.fences.before(oldest).generation(),
+            fences: if fence.ids.is_empty() {
+                state.fences.0.clone()
+            } else {
+                Vec::new()
+            },
+        })
+    }
+
+    /// Waits for the actor, but not for a quorum that has stopped answering.
+    async fn request(
+        &self,
+        message: impl FnOnce(Reply) -> ShardMessage,
+    ) -> Result<Appended, AppendError> {
+        let shard = self.id;
         let unknown = |reason: &str| {
             Err(AppendError::Unknown {
                 shard,
                 reason: reason.to_owned(),
             })
         };
-        let message = |reply| ShardMessage::Append {
-            batch,
-            permit,
-            reply,
+        let call = self.actor.call(message, Some(APPEND_DEADLINE));
+        let Some(answer) = self.while_in_contact(call).await else {
+            return unknown(NO_CONTACT);
         };
-        match self.actor.call(message, Some(APPEND_DEADLINE)).await {
+        match answer {
             Ok(CallResult::Success(result)) => result,
             Ok(CallResult::Timeout) if self.disk.is_full() => {
                 unknown("the disk is full, the events are written when there is space")

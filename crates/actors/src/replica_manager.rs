@@ -1,8 +1,8 @@
 //! Opens the replicas that the control group gives to this node, and deletes those that it takes away.
 //!
 //! It acts only after a read index of the control group: a starting node applies the log from its
-//! beginning, where every shard is on the founder. A shard is bootstrapped only while this node is the
-//! control group's sole voter.
+//! beginning, where every shard is on the founder. A shard is bootstrapped only before it is in use, or
+//! while this node is the control group's sole voter.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,12 +37,20 @@ impl ReplicaManager {
     /// Opens what is missing.
     pub(crate) async fn open(&self) -> Result<(), StartError> {
         let (view, me) = (self.control.view(), self.opening.me);
+        if view.has_generations() {
+            self.opening.pulse.allow_sleep();
+        }
         let missing = view
             .shards_of(me)
             .filter(|shard| self.opening.local.replica(*shard).is_none());
         for shard in missing.collect::<Vec<_>>() {
+            fail::fail_point!(
+                "routing::before_founding",
+                shard.0 >= view.routing.shards(),
+                |_| Ok(())
+            );
             self.opening
-                .shard(shard, self.control.holds_alone(shard))
+                .shard(shard, &self.control.founders(shard))
                 .await?;
         }
         for shard in view.shards_of(me) {

@@ -16,6 +16,7 @@ use watershed_schema::{Column, EventBatch, Seq, Value};
 use crate::control::ControlHandle;
 use crate::replica::{ReadError, Replica};
 use crate::shard::ShardHandle;
+use crate::shards::Shards;
 use crate::storage::{HotLimits, Topic};
 use crate::tick::Tick;
 use crate::{Storage, now_us};
@@ -28,13 +29,13 @@ const ROUND_BYTES_MAX: u64 = 256 << 20;
 
 pub(crate) struct Retention {
     control: ControlHandle,
-    shards: Vec<ShardHandle>,
+    shards: Shards,
     storage: Storage,
     next_by_age: Instant,
 }
 
 impl Retention {
-    pub(crate) fn new(control: ControlHandle, shards: Vec<ShardHandle>, storage: Storage) -> Self {
+    pub(crate) fn new(control: ControlHandle, shards: Shards, storage: Storage) -> Self {
         Self {
             control,
             shards,
@@ -63,7 +64,7 @@ impl Retention {
         let arrived_before_us = age.map_or(i64::MIN, |age| {
             now_us().saturating_sub(i64::try_from(age.as_micros()).unwrap_or(i64::MAX))
         });
-        let replicas = self.shards.iter().filter_map(ShardHandle::replica);
+        let replicas = self.shards.all().iter().filter_map(ShardHandle::replica);
         let replicas: Vec<_> = replicas.collect();
         let logs: Vec<_> = replicas.iter().filter_map(Log::of).collect();
         let has_lake = logs.len() < replicas.len();
@@ -77,7 +78,7 @@ impl Retention {
             self.next_by_age = Instant::now() + (age / STEPS).min(AGE_INTERVAL_MAX);
         }
         for (shard, (from, to)) in chosen {
-            if let Err(error) = self.shards[shard].expire(from, to).await {
+            if let Err(error) = self.shards.all()[shard].expire(from, to).await {
                 tracing::debug!(shard, %error, "expiry will be retried");
             }
         }
@@ -96,7 +97,7 @@ impl Tick for Retention {
         let warning = self.expire().await.err();
         let warning = warning.map(|reason| format!("old events are not deleted: {reason}"));
         self.storage.warn(Topic::Retention, warning);
-        for replica in self.shards.iter().filter_map(ShardHandle::replica) {
+        for replica in self.shards.all().iter().filter_map(ShardHandle::replica) {
             if let Some(last) = replica.last_expired() {
                 replica.trim(last).await;
             }

@@ -307,7 +307,7 @@ pub(crate) async fn propose(
             .group()
             .ok_or(GroupError::NotLeader { leader: None })?;
         return tokio::select! {
-            applied = group.propose(kind, payload) => Ok(applied?.answer),
+            applied = Box::pin(group.propose(kind, payload)) => Ok(applied?.answer),
             () = async { sleep(WITHOUT_QUORUM_MAX).await; group.out_of_contact().await } => Err(GroupError::Unknown),
         };
     }

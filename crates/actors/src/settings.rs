@@ -22,6 +22,8 @@ pub struct Settings {
     pub shards: u16,
     /// Tenants that are spread over all shards by trace.
     pub high_volume: Vec<TenantId>,
+    /// The rate at which a tenant gets more shards.
+    pub threshold: Threshold,
     /// Requests that are decoded at a time.
     pub ingest_actors: usize,
     /// Minimum time for which archived events stay hot.
@@ -36,4 +38,13 @@ pub struct Settings {
     pub archive_attempts: u32,
     /// The maintenance of the lake.
     pub maintenance: Maintenance,
+}
+
+/// The setting `high_volume_threshold`. The default spreads no tenant.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Threshold {
+    /// The rate for which a tenant gets one shard; 0 for no limit.
+    pub events_per_minute: u64,
+    /// Whether the operator chose it. Otherwise it does not apply to clusters of earlier releases.
+    pub is_set: bool,
 }

@@ -1,5 +1,6 @@
 //! Handles on all shards, wherever their replicas are.
 
+mod append;
 mod coverage;
 mod erasure;
 mod expiry;

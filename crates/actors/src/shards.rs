@@ -1,71 +1,90 @@
-//! All shards of the cluster, and the routing of events to them.
+//! All shards of the cluster, and the appends to them.
+//!
+//! After a change of the routing, a retry may belong to another shard than the first attempt. For as
+//! long as the earlier shard remembers ids from before the change, it is asked for them first.
+
+mod split;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures::future::join_all;
-use parking_lot::Mutex;
+use futures::future::{join_all, try_join_all};
 use tokio::sync::watch;
-use watershed_cluster::{ControlView, Ring};
-use watershed_schema::{
-    Column, EventBatch, GeneratedId, GroupId, PointTime, Row, ShardId, TenantId, Value,
-};
+use watershed_cluster::{ControlView, Period, Routing};
+use watershed_schema::limits::SHARDS_MAX;
+use watershed_schema::{EventBatch, GroupId, ShardId};
 
 use crate::Permit;
 use crate::control::ControlHandle;
 use crate::opening::Opening;
-use crate::replica::{AppendError, Appended};
+use crate::replica::{AppendError, Appended, Piece, ReadError};
 use crate::route::Route;
 use crate::shard::ShardHandle;
+use split::{owners, split};
 
 const READY_AGAIN: Duration = Duration::from_millis(100);
 
-/// The shards of the cluster and the way to them.
-pub(crate) struct Shards {
+/// The shards of the cluster and the way to them. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Shards(Arc<Inner>);
+
+struct Inner {
+    control: ControlHandle,
     view: watch::Receiver<Arc<ControlView>>,
-    ring: Mutex<Arc<Ring>>,
-    pub(crate) handles: Vec<ShardHandle>,
+    /// For every shard that the cluster can ever have, so that none is added later.
+    handles: Vec<ShardHandle>,
+    /// The highest fence that this node has caught up with. After a recovery the control log may lack its generation.
+    fence: AtomicU64,
 }
 
 impl Shards {
     pub(crate) fn new(opening: &Opening, control: &ControlHandle) -> Self {
-        let view = control.view();
-        let handle = |shard: u16| {
+        let handle = |shard| {
             let (local, peers) = (opening.local.clone(), Arc::clone(&opening.peers));
-            ShardHandle::new(
-                ShardId(shard),
-                Route::new(
-                    GroupId::of_shard(ShardId(shard)),
-                    local,
-                    peers,
-                    control.watch(),
-                ),
-            )
+            let route = Route::new(GroupId::of_shard(shard), local, peers, control.watch());
+            ShardHandle::new(shard, route)
         };
-        let shards = u16::try_from(view.shards.len()).unwrap_or(u16::MAX);
-        Self {
+        Self(Arc::new(Inner {
+            control: control.clone(),
             view: control.watch(),
-            ring: Mutex::new(Arc::new(Ring::new(shards))),
-            handles: (0..shards).map(handle).collect(),
-        }
+            handles: (0..SHARDS_MAX).map(ShardId).map(handle).collect(),
+            fence: AtomicU64::new(0),
+        }))
     }
 
-    /// With every tenant that is spread by now; none ever comes back together.
-    pub(crate) fn ring(&self) -> Arc<Ring> {
-        let view = self.view.borrow().clone();
-        let mut ring = self.ring.lock();
-        for tenant in &view.spread {
-            if !ring.is_high_volume(tenant) {
-                Arc::make_mut(&mut ring).graduate(tenant.clone());
-            }
+    /// The shards in use, by number. A later call may return more.
+    pub(crate) fn all(&self) -> &[ShardHandle] {
+        &self.0.handles[..self.0.view.borrow().routing.shards().into()]
+    }
+
+    pub(crate) fn get(&self, shard: ShardId) -> &ShardHandle {
+        &self.0.handles[usize::from(shard.0)]
+    }
+
+    /// The routing as this node knows it, and the last generation that it covers.
+    pub(crate) fn routing(&self) -> (Arc<Routing>, u64) {
+        // In this order: the fence is raised after the view.
+        let fence = self.0.fence.load(Ordering::Acquire);
+        let routing = Arc::clone(&self.0.view.borrow().routing);
+        let generation = routing.generation().max(fence);
+        (routing, generation)
+    }
+
+    /// Waits until [`Self::routing`] covers the generation of a fence.
+    pub(crate) async fn catch_up(&self, generation: u64) -> Result<(), ReadError> {
+        if self.routing().1 < generation {
+            let fresh = self.0.control.fresh_routing().await;
+            fresh.map_err(|error| ReadError::NoLeader(error.to_string()))?;
+            self.0.fence.fetch_max(generation, Ordering::Release);
         }
-        Arc::clone(&ring)
+        Ok(())
     }
 
     /// Waits until every shard has a leader and what is committed is applied here: a resume token must not be ahead.
     pub(crate) async fn ready(&self) {
-        for shard in &self.handles {
+        for shard in self.all() {
             while let Err(error) = shard.read_index().await {
                 tracing::debug!(shard = %shard.id(), %error, "waiting for the shard");
                 tokio::time::sleep(READY_AGAIN).await;
@@ -78,15 +97,107 @@ impl Shards {
         batch: EventBatch,
         permit: Arc<Permit>,
     ) -> Result<Appended, AppendError> {
-        let append = |(shard, part): (ShardId, EventBatch)| {
-            self.handles[usize::from(shard.0)].append(part, Arc::clone(&permit))
+        let tenant = batch.tenant().clone();
+        let appended = self.route(Arc::new(batch), &permit).await?;
+        self.0
+            .control
+            .route()
+            .local
+            .rates()
+            .add(&tenant, appended.events);
+        Ok(appended)
+    }
+
+    async fn route(
+        &self,
+        batch: Arc<EventBatch>,
+        permit: &Arc<Permit>,
+    ) -> Result<Appended, AppendError> {
+        let (routing, generation) = self.routing();
+        let history = routing.history(batch.tenant());
+        let now = &history[history.len() - 1].layout;
+        let known = self.known_elsewhere(&history, &batch).await?;
+        let append = async |(shard, batch): (ShardId, Arc<EventBatch>)| {
+            let piece = Piece {
+                batch: Arc::clone(&batch),
+                generation,
+                permit: Arc::clone(permit),
+            };
+            match self.get(shard).append(piece).await {
+                Err(AppendError::Rerouted { generation, .. }) => {
+                    self.reroute(shard, generation, batch, permit).await
+                }
+                done => done,
+            }
         };
-        let done = combine(join_all(split(&self.ring(), batch).into_iter().map(append)).await)?;
-        let sum = |field: fn(&Appended) -> u64| done.iter().map(field).sum();
+        let done = combine(join_all(split(now, batch, &known).into_iter().map(append)).await)?;
+        let sum = |field: fn(&Appended) -> u64| done.iter().map(field).sum::<u64>();
         Ok(Appended {
             events: sum(|one| one.events),
-            duplicates: sum(|one| one.duplicates),
+            duplicates: sum(|one| one.duplicates) + known.len() as u64,
         })
+    }
+
+    /// Routes a part again. An attempt before the fence may have stored it, so no failure is a refusal.
+    fn reroute<'a>(
+        &'a self,
+        shard: ShardId,
+        generation: u64,
+        batch: Arc<EventBatch>,
+        permit: &'a Arc<Permit>,
+    ) -> futures::future::BoxFuture<'a, Result<Appended, AppendError>> {
+        let unknown = move |reason| AppendError::Unknown { shard, reason };
+        Box::pin(async move {
+            let caught_up = self.catch_up(generation).await;
+            caught_up.map_err(|error| unknown(format!("the routing has changed: {error}")))?;
+            self.route(batch, permit)
+                .await
+                .map_err(|error| unknown(error.to_string()))
+        })
+    }
+
+    /// The sorted indexes of the events that an earlier generation has stored in another shard.
+    async fn known_elsewhere(
+        &self,
+        history: &[Period],
+        batch: &EventBatch,
+    ) -> Result<Vec<usize>, AppendError> {
+        fail::fail_point!("shards::skip_earlier_owners", |_| Ok(Vec::new()));
+        let (mut asks, mut now) = (BTreeMap::<ShardId, (u64, Vec<usize>)>::new(), None);
+        for (earlier, next) in history.iter().zip(&history[1..]) {
+            let may_remember = |shard: &ShardId| self.get(*shard).may_remember_before(next.since);
+            if !earlier.layout.shards().iter().any(may_remember) {
+                continue;
+            }
+            let now: &Vec<_> =
+                now.get_or_insert_with(|| owners(&history[history.len() - 1].layout, batch));
+            for (row, shard) in owners(&earlier.layout, batch).into_iter().enumerate() {
+                if shard != now[row] && may_remember(&shard) {
+                    let (generation, rows) = asks.entry(shard).or_default();
+                    *generation = next.since;
+                    rows.push(row);
+                }
+            }
+        }
+        if asks.is_empty() {
+            return Ok(Vec::new());
+        }
+        let ids = &batch
+            .id_hashes()
+            .expect("invariant: a batch was checked at birth");
+        let ask = async |(shard, (generation, rows)): (ShardId, (u64, Vec<usize>))| {
+            let of_rows = Vec::from_iter(rows.iter().map(|row| ids[*row]));
+            let known = self.get(shard).known_ids(generation, &of_rows).await?;
+            Ok(Vec::from_iter(
+                known
+                    .into_iter()
+                    .filter_map(|index| rows.get(index as usize).copied()),
+            ))
+        };
+        let mut known = try_join_all(asks.into_iter().map(ask)).await?.concat();
+        known.sort_unstable();
+        known.dedup();
+        Ok(known)
     }
 }
 
@@ -117,97 +228,9 @@ fn combine(parts: Vec<Result<Appended, AppendError>>) -> Result<Vec<Appended>, A
     })
 }
 
-/// Routes an event by its trace, else session, else actor, else its series, else its id.
-fn shard_of(ring: &Ring, tenant: &TenantId, row: &Row<'_>) -> ShardId {
-    let text = |column| row.get(column).ok().flatten().and_then(Value::as_str);
-    let groups = [
-        Column::TraceId,
-        Column::SessionId,
-        Column::ActorId,
-        Column::AnonymousId,
-    ];
-    if let Some(key) = groups.into_iter().find_map(text) {
-        return ring.shard(tenant, key.as_bytes());
-    }
-    let id = text(Column::Id).unwrap_or("");
-    if let Some(series) = text(Column::MetricSeries).filter(|_| PointTime::of_id(id).is_some()) {
-        return ring.shard(tenant, series.as_bytes());
-    }
-    let uuid = GeneratedId::equivalent(id);
-    ring.shard(
-        tenant,
-        uuid.as_ref().map_or(id, GeneratedId::as_str).as_bytes(),
-    )
-}
-
-fn split(ring: &Ring, batch: EventBatch) -> Vec<(ShardId, EventBatch)> {
-    let tenant: TenantId = batch.tenant().clone();
-    if !ring.is_high_volume(&tenant) {
-        return vec![(ring.shard(&tenant, b""), batch)];
-    }
-    let mut parts = BTreeMap::<ShardId, Vec<usize>>::new();
-    for (index, row) in batch.rows().enumerate() {
-        parts
-            .entry(shard_of(ring, &tenant, &row))
-            .or_default()
-            .push(index);
-    }
-    parts
-        .into_iter()
-        .filter_map(|(shard, rows)| Some((shard, batch.select(&rows)?)))
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
-    use watershed_schema::BatchBuilder;
-
     use super::*;
-
-    #[test]
-    fn numbered_id_goes_to_the_shard_of_its_uuid() {
-        let mut ring = Ring::new(16);
-        ring.graduate(TenantId::default());
-        let shards = |id: fn(&[u8; 16], u64) -> GeneratedId| {
-            let mut batch = BatchBuilder::new(TenantId::default(), 0);
-            for ordinal in 0..50 {
-                batch.row(None, |row| {
-                    row.str(Column::Id, id(&[7; 16], ordinal).as_str());
-                    row.str(Column::EventType, "log");
-                    row.str(Column::EventName, "n");
-                    row.int(Column::Timestamp, 0);
-                });
-            }
-            let batch = batch.finish().unwrap();
-            Vec::from_iter(
-                batch
-                    .rows()
-                    .map(|row| shard_of(&ring, batch.tenant(), &row)),
-            )
-        };
-        let numbered = shards(GeneratedId::numbered);
-        assert_eq!(numbered, shards(GeneratedId::hashed));
-        assert!(numbered.iter().any(|shard| *shard != numbered[0]));
-    }
-
-    #[test]
-    fn points_of_a_series_go_to_one_shard() {
-        let mut ring = Ring::new(16);
-        ring.graduate(TenantId::default());
-        let mut batch = BatchBuilder::new(TenantId::default(), 0);
-        for (series, seconds) in (0..8).flat_map(|series| (0..8).map(move |at| (series, at))) {
-            let id = GeneratedId::point(series, PointTime { seconds, nanos: 0 }, 0);
-            batch.row(None, |row| {
-                row.str(Column::Id, id.as_str());
-                row.str(Column::EventType, "metric");
-                row.str(Column::EventName, "up");
-                row.int(Column::Timestamp, seconds);
-                row.str(Column::MetricSeries, &format!("up {series}"));
-            });
-        }
-        let parts = split(&ring, batch.finish().unwrap());
-        assert!(parts.len() > 1 && parts.iter().all(|(_, part)| part.len() % 8 == 0));
-    }
 
     #[test]
     fn append_that_one_shard_stored_is_not_reported_as_refused() {

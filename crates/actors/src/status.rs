@@ -3,13 +3,22 @@
 use std::collections::BTreeMap;
 
 use watershed_cluster::{CONTROL_REVISION, RELEASE, Seen, Status};
-use watershed_schema::proto::ReplicaStatus;
+use watershed_schema::proto::{PeerAnswer, ReplicaStatus};
 use watershed_schema::{GroupId, Lsn, NodeId, Positions, ShardId};
 
 use crate::local::Local;
 
+/// The replicas of this node and its busiest tenants.
+pub(crate) fn report(local: &Local) -> PeerAnswer {
+    PeerAnswer {
+        replicas: replicas(local),
+        rates: local.rates().report(),
+        ..PeerAnswer::default()
+    }
+}
+
 /// Of every shard here, and of the control group.
-pub(crate) fn replicas(local: &Local) -> Vec<ReplicaStatus> {
+fn replicas(local: &Local) -> Vec<ReplicaStatus> {
     let of_shard = |replica: &crate::replica::Replica| ReplicaStatus {
         shard: Some(u32::from(replica.id().0)),
         hot_bytes: replica.hot_bytes(),

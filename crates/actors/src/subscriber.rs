@@ -2,6 +2,9 @@
 //!
 //! Nothing is buffered for a slow consumer. Events that have left the hot tier are reported as
 //! [`Step::Trimmed`] and read from the lake by the caller, so this crate needs no SQL.
+//!
+//! A fence in one of its shards tells a subscriber that the routing has changed, before any of the
+//! tenant's events is in a new shard.
 
 mod filter;
 mod hub;
@@ -22,6 +25,7 @@ pub use pages::Pages;
 
 use crate::replica::{Erased, ReadError};
 use crate::shard::ShardHandle;
+use crate::shards::Shards;
 use hub::{Sleeper, SleeperPosition};
 
 /// The number of events skipped during a sleep at which the consumer gets an empty step.
@@ -34,6 +38,18 @@ pub struct Cursor {
     pub shard: ShardId,
     /// Next event.
     pub next: Seq,
+}
+
+/// The shards of a stream, and where it starts in them.
+#[derive(Clone, Debug, Default)]
+pub struct Course {
+    /// One for each shard.
+    pub cursors: Vec<Cursor>,
+    /// The generation of the routing that names these shards.
+    pub generation: u64,
+    /// The starts of later generations, oldest first. All shards are read up to one before any is
+    /// read beyond it, so that a key which has moved keeps its order.
+    pub cuts: VecDeque<Vec<Cursor>>,
 }
 
 /// The next range of a shard.
@@ -88,6 +104,9 @@ pub enum OnLag {
 /// A stream's reader.
 pub struct Subscriber {
     hub: Hub,
+    shards: Shards,
+    generation: u64,
+    cuts: VecDeque<Vec<Cursor>>,
     pages: Pages,
     /// The page of the last step, which the consumer holds until it asks for the next.
     memory: Reservation,
@@ -111,42 +130,69 @@ struct Follow {
 impl Subscriber {
     pub(crate) fn new(
         hub: Hub,
-        shards: &[ShardHandle],
+        shards: Shards,
         pages: Pages,
         tenant: TenantId,
         filter: Arc<Filter>,
         on_lag: OnLag,
-        cursors: &[Cursor],
+        course: Course,
     ) -> Self {
-        let follow = |cursor: &Cursor| {
-            let shard = shards
-                .iter()
-                .find(|shard| shard.id() == cursor.shard)?
-                .clone();
-            Some(Follow {
-                erased: shard.known_erasure(),
-                shard,
-                next: cursor.next,
-            })
-        };
-        let follows: Box<[Follow]> = cursors.iter().filter_map(follow).collect();
-        Self {
+        let mut subscriber = Self {
             hub,
+            shards,
+            generation: 0,
+            cuts: VecDeque::new(),
             memory: pages.memory().empty(Purpose::Stream),
             pages,
             tenant,
             filter,
             on_lag,
-            follows: Vec::from(follows).into(),
+            follows: VecDeque::new(),
             place: None,
             passed: VecDeque::new(),
+        };
+        subscriber.follow(course);
+        subscriber
+    }
+
+    /// Adds the shards of a course that it does not read yet.
+    pub fn follow(&mut self, course: Course) {
+        self.follows
+            .reserve_exact(course.cursors.len().saturating_sub(self.follows.len()));
+        for Cursor { shard, next } in course.cursors {
+            if self.position(shard).is_none() {
+                let shard = self.shards.get(shard).clone();
+                let erased = shard.known_erasure();
+                self.follows.push_back(Follow {
+                    shard,
+                    next,
+                    erased,
+                });
+            }
         }
+        (self.generation, self.cuts) = (course.generation, course.cuts);
+    }
+
+    /// Its tenant.
+    #[must_use]
+    pub fn tenant(&self) -> &TenantId {
+        &self.tenant
+    }
+
+    /// Its position in each shard.
+    #[must_use]
+    pub fn cursors(&self) -> Vec<Cursor> {
+        let cursor = |follow: &Follow| Cursor {
+            shard: follow.shard.id(),
+            next: follow.next,
+        };
+        self.follows.iter().map(cursor).collect()
     }
 
     /// Waits for the next step. Dropped, it has taken nothing that is not read again.
     ///
     /// # Errors
-    /// [`ReadError`] when the log cannot be read.
+    /// [`ReadError`] when the log cannot be read, or the tenant's shards have changed.
     pub async fn next(&mut self) -> Result<Step, ReadError> {
         self.memory.shrink(usize::MAX);
         loop {
@@ -159,8 +205,44 @@ impl Subscriber {
                     return Ok(step);
                 }
             }
-            self.sleep().await?;
+            if self.cuts.is_empty() {
+                self.sleep().await?;
+            } else {
+                Box::pin(self.pass_cut()).await?;
+            }
         }
+    }
+
+    /// The position in a shard before which the next step ends.
+    fn cut(&self, shard: ShardId) -> Seq {
+        let mut cut = self.cuts.front().into_iter().flatten();
+        cut.find(|cursor| cursor.shard == shard)
+            .map_or(Seq(u64::MAX), |cursor| cursor.next)
+    }
+
+    /// Drops the first cut if all shards have reached it. Otherwise this node lacks some of their events.
+    async fn pass_cut(&mut self) -> Result<(), ReadError> {
+        let mut follows = self.follows.iter();
+        match follows.find(|follow| follow.next < self.cut(follow.shard.id())) {
+            Some(behind) => drop(behind.shard.read_index().await?),
+            None => drop(self.cuts.pop_front()),
+        }
+        Ok(())
+    }
+
+    /// Continues after a fence, unless the change concerns its tenant.
+    async fn pass_fence(&mut self, generation: u64) -> Result<(), ReadError> {
+        self.shards.catch_up(generation).await?;
+        let (routing, generation) = self.shards.routing();
+        if routing
+            .history(&self.tenant)
+            .iter()
+            .any(|period| period.since > self.generation)
+        {
+            return Err(ReadError::Rerouted);
+        }
+        self.generation = generation;
+        Ok(())
     }
 
     /// The next event of a shard that it has not seen.
@@ -195,18 +277,11 @@ impl Subscriber {
     /// Sleeps until an event matches. Returns at once if the hub has already read further.
     async fn sleep(&mut self) -> Result<(), ReadError> {
         let (wake, woken) = oneshot::channel();
-        let cursors = self
-            .follows
-            .iter()
-            .map(|follow| Cursor {
-                shard: follow.shard.id(),
-                next: follow.next,
-            })
-            .collect();
         let sleeper = Sleeper {
             tenant: self.tenant.clone(),
             filter: Arc::clone(&self.filter),
-            cursors,
+            cursors: self.cursors(),
+            generation: self.generation,
             wake,
         };
         let place = self
@@ -246,14 +321,17 @@ impl Subscriber {
 
     /// The next step of a shard, or `None` at its tail.
     async fn step(&mut self, index: usize) -> Result<Option<Step>, ReadError> {
+        let positions = self.follows[index].shard.positions();
+        if positions.generation() > self.generation {
+            Box::pin(self.pass_fence(positions.generation())).await?;
+        }
         let follow = &self.follows[index];
-        let (shard, from) = (follow.shard.id(), follow.next);
-        let positions = follow.shard.positions();
-        let tail = positions.tail();
-        if from >= tail {
+        let (shard, from, tail) = (follow.shard.id(), follow.next, positions.tail());
+        let end = tail.min(self.cut(shard));
+        if from >= end {
             return Ok(None);
         }
-        let step = match self.on_lag {
+        let mut step = match self.on_lag {
             OnLag::Drop { events } if tail.0 - from.0 > events => Step::Gap {
                 shard,
                 from,
@@ -274,6 +352,12 @@ impl Subscriber {
             // Boxed, to keep the future of a sleeping stream small.
             OnLag::CatchUp | OnLag::Drop { .. } => Box::pin(self.read(index)).await?,
         };
+        // A page may reach beyond a cut, or beyond a fence that came meanwhile.
+        if let Step::Events { to, .. } | Step::Trimmed { to, .. } = &mut step
+            && self.follows.len() > 1
+        {
+            *to = end.min(*to);
+        }
         self.follows[index].next = match &step {
             Step::Events { to, .. } | Step::Trimmed { to, .. } | Step::Gap { to, .. } => *to,
         };

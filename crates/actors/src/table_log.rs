@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::time::timeout;
-use watershed_cluster::{ControlView, GroupError, Refusal, TABLES_REVISION, own_minimum};
+use watershed_cluster::{ControlView, GroupError, Refusal, TABLES_REVISION, minimum_for};
 use watershed_schema::proto::SwapTable;
 use watershed_schema::proto::control_command::Command;
 
@@ -108,7 +108,9 @@ impl TablePointers {
             return Err(TableLogError::Upgrading(names));
         }
         // A refusal means that another node was first, or shows in the swap.
-        drop(self.0.propose(Command::RaiseMinimum(own_minimum())).await?);
+        if let Some(minimum) = minimum_for(self.0.view().revision()) {
+            drop(self.0.propose(Command::RaiseMinimum(minimum)).await?);
+        }
         Ok(())
     }
 }

@@ -1,6 +1,8 @@
 //! A start with `adopt_lake` takes the routing from the lake's copy of the control state, and
 //! everything else too if the node has no control log.
 
+use watershed_actors::Routing;
+use watershed_actors::recovery::StoredControl;
 use watershed_actors::seed::control_file;
 use watershed_lake::Lake;
 use watershed_schema::TenantId;
@@ -55,11 +57,20 @@ impl Adoption {
             }
             return Ok(unchanged);
         };
-        let shards = u16::try_from(copy.state.shards.len())?;
+        let routing = Routing::of(&copy.state);
+        let (shards, is_known) = (
+            routing.shards(),
+            routing.shard_counts().any(|count| count == ours),
+        );
         anyhow::ensure!(
-            shards == ours || !(is_shards_set || has_logs),
+            is_known || !(is_shards_set || has_logs),
             "shards: the lake was written with {shards}, this node has {ours}; start with an empty data folder, \
              and remove the setting `shards` or change it to {shards}"
+        );
+        let stored = StoredControl::read(&config.data_dir.join("shards"))?;
+        anyhow::ensure!(
+            stored.end.last.is_none() || stored.view.routing.generation() >= routing.generation(),
+            "adopt_lake: shards were added or tenants spread since this data folder was last used; start with an empty data folder"
         );
         let spread = copy
             .state
@@ -67,7 +78,7 @@ impl Adoption {
             .iter()
             .map(|name| TenantId::new(name));
         Ok(Self {
-            shards,
+            shards: routing.shard_counts().next().unwrap_or(ours),
             spread: spread.collect::<Result<_, _>>()?,
             copy: Some(copy),
         })

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use watershed_actors::ObjectLog;
 use watershed_lake::Pinned;
-use watershed_schema::proto::{ControlState, Object, RestoredBackup};
+use watershed_schema::proto::{ControlState, Object, RestoredBackup, RoutingChange};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::manifest::SHARDS_MAX;
@@ -74,6 +74,7 @@ impl ControlCopy {
 
 /// The part of a cluster's state that is copied.
 pub(crate) fn copied_part(mut state: ControlState) -> ControlState {
+    drop_unused_shards(&mut state);
     state.nodes.clear();
     state.tables.clear();
     if let Some(all) = &mut state.objects {
@@ -84,6 +85,15 @@ pub(crate) fn copied_part(mut state: ControlState) -> ControlState {
         });
     }
     state
+}
+
+/// Shards that were being added have no events, and no log in a copy.
+pub(crate) fn drop_unused_shards(state: &mut ControlState) {
+    let last = state.routing.iter().map(|change| change.shards);
+    let used = last.fold(state.first_shards, u32::max);
+    if used > 0 {
+        state.shards.truncate(used as usize);
+    }
 }
 
 pub(crate) fn encode(state: &ControlState) -> Bytes {
@@ -111,7 +121,7 @@ fn objects(state: &ControlState) -> impl Iterator<Item = &Object> {
 #[derive(PartialEq, Eq)]
 pub(crate) struct Version {
     cluster_id: String,
-    spread: Vec<String>,
+    routing: (Vec<String>, Vec<RoutingChange>),
     /// Revoked and rotated keys, with the times of their revocation and expiry.
     withdrawn: Vec<(String, i64, i64)>,
     keys: Vec<String>,
@@ -127,7 +137,7 @@ impl Version {
             .map(|key| (key.id.clone(), key.revoked_at_ms, key.expires_at_ms));
         Self {
             cluster_id: state.cluster_id.clone(),
-            spread: state.spread_tenants.clone(),
+            routing: (state.spread_tenants.clone(), state.routing.clone()),
             withdrawn: withdrawn.collect(),
             keys: keys.map(|key| key.id.clone()).collect(),
             objects: objects(state).map(|object| object.version).collect(),
@@ -136,7 +146,7 @@ impl Version {
 
     /// Whether restoring `older` would hide events or admit a client that this version refuses.
     pub(crate) fn is_urgent_after(&self, older: &Self) -> bool {
-        self.spread != older.spread
+        self.routing != older.routing
             || self.withdrawn != older.withdrawn
             || self.keys.is_empty() != older.keys.is_empty()
     }

@@ -24,6 +24,7 @@ use watershed_lake::{Lake, Pinned};
 use watershed_schema::proto::{BackupRequest, BackupResponse, DeadLetter, LogAppend};
 use watershed_schema::{Positions, Seq};
 
+use crate::control_copy::drop_unused_shards;
 use crate::manifest::{self, FORMAT, MANIFEST, Manifest, RECENT_IDS, key_of, name_of};
 
 const BACKUPS_MAX: usize = 2;
@@ -110,9 +111,18 @@ impl Job {
     async fn run(&mut self) -> anyhow::Result<()> {
         let node = self.source.node.clone();
         let (tables, dead_letters) = self.pin_lake().await?;
-        let ends = try_join_all(node.shards().iter().map(ShardHandle::read_index)).await?;
-        node.refresh_control().await?;
-        let control = node.cluster().to_proto();
+        let mut ends = Vec::new();
+        // Shards may be added meanwhile.
+        let control = loop {
+            let added = node.shards()[ends.len()..].iter();
+            ends.extend(try_join_all(added.map(ShardHandle::read_index)).await?);
+            node.refresh_control().await?;
+            let mut control = node.cluster().to_proto();
+            drop_unused_shards(&mut control);
+            if control.shards.len() == ends.len() {
+                break control;
+            }
+        };
         let shared = tables.first().map(|table| &table.pinned);
         let mut manifest = Manifest {
             format: FORMAT,

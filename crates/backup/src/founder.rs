@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use uuid::Uuid;
 use watershed_access::{Marker, lost_keys};
+use watershed_actors::Routing;
 use watershed_actors::seed::{SeededLog, check_minimum, control_file};
 use watershed_lake::Lake;
 use watershed_lake::integrity::Owner;
@@ -131,7 +132,10 @@ pub(crate) fn seed_control(
     for shard in &mut state.shards {
         shard.nodes = vec![NODE.0];
     }
-    recorded::shards(&config.data_dir, u16::try_from(state.shards.len())?)?;
+    recorded::shards(
+        &config.data_dir,
+        Routing::of(&state).shard_counts().next().unwrap_or(1),
+    )?;
     let logs = config.data_dir.join("shards");
     fs::create_dir_all(&logs)?;
     SeededLog::control(&control_file(&logs), NODE, &state)?;

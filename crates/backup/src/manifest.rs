@@ -12,7 +12,7 @@ pub(crate) const RECENT_IDS: &str = "recent-ids";
 pub(crate) const MANIFEST_BYTES_MAX: usize = 256 << 20;
 pub(crate) const FORMAT: u32 = 1;
 const LABEL_BYTES_MAX: usize = 120;
-pub(crate) const SHARDS_MAX: usize = 1_024;
+pub(crate) const SHARDS_MAX: usize = watershed_schema::limits::SHARDS_MAX as usize;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Manifest {

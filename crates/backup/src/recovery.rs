@@ -90,7 +90,7 @@ impl Recovery {
             format!("removes: {}", view.node_names(self.plan.removed())),
         ];
         if !(self.plan.is_control_complete && is_first_attempt) {
-            lines.push("control log: the last changes of API keys and high_volume_tenants may be missing; check them".to_owned());
+            lines.push("control log: the last changes of API keys and of the routing may be missing; check them".to_owned());
         }
         lines.extend(
             self.plan

@@ -347,6 +347,9 @@ impl Job<'_> {
             }
             state.restored_from.insert(0, copy.origin());
             state.spread_tenants.extend(copy.state.spread_tenants);
+            if copy.state.routing.len() > state.routing.len() {
+                (state.routing, state.minimum) = (copy.state.routing, copy.state.minimum);
+            }
         }
         let origin = RestoredBackup {
             cluster_id: state.cluster_id.clone(),

@@ -1,6 +1,6 @@
-//! Server CPU time per record for OTLP/gRPC at full speed.
+//! Server CPU time per record for OTLP/gRPC at full speed, or at a rate.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use clap::{Args, ValueEnum};
 use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
@@ -24,6 +24,9 @@ pub(super) struct Flags {
     /// Concurrent requests.
     #[arg(long, default_value_t = 4)]
     connections: usize,
+    /// Total records per second; 0 is unlimited.
+    #[arg(long, default_value_t = 0)]
+    rate: u32,
     /// Signal to send.
     #[arg(long, value_enum, default_value_t = Signal::Traces)]
     signal: Signal,
@@ -48,6 +51,7 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Valu
         sender.compression = flags.compression.encoding();
         load.add(Otlp {
             sender,
+            due: Instant::now(),
             flags: flags.clone(),
             random: Random::new(sample::now_ns() ^ number as u64),
         });
@@ -74,6 +78,8 @@ pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Valu
 
 struct Otlp {
     sender: Sender,
+    /// The time of the next request.
+    due: Instant,
     flags: Flags,
     random: Random,
 }
@@ -81,6 +87,11 @@ struct Otlp {
 impl Connection for Otlp {
     async fn send(&mut self) -> (Instant, anyhow::Result<u64>) {
         let batch = self.flags.batch;
+        if self.flags.rate > 0 {
+            tokio::time::sleep_until(self.due.into()).await;
+            let records = (batch * self.flags.connections.max(1)) as u64;
+            self.due += Duration::from_secs(records) / self.flags.rate;
+        }
         let (sent, answer) = match self.flags.signal {
             Signal::Traces => {
                 let request = sample::traces(&mut self.random, batch);

@@ -1,7 +1,8 @@
 //! The cluster: what it is made of, and what people have it do.
 
 use watershed_schema::proto::{
-    DescribeClusterRequest, DescribeClusterResponse, NodeRequest, TransferLeaderRequest,
+    DescribeClusterRequest, DescribeClusterResponse, NodeRequest, SetShardsRequest, SpreadRequest,
+    TransferLeaderRequest,
 };
 
 use crate::Error;
@@ -68,6 +69,27 @@ impl ClusterAdmin {
             .clone()
             .transfer_leader(TransferLeaderRequest { shard, to })
             .await?;
+        Ok(())
+    }
+
+    /// Raises the number of shards. [`Self::describe`] shows when the new ones are in use.
+    ///
+    /// # Errors
+    /// [`Error::Status`]: the cluster has more shards, or a node runs an earlier release.
+    pub async fn set_shards(&self, shards: u32) -> Result<(), Error> {
+        let request = SetShardsRequest { shards };
+        self.service.clone().set_shards(request).await?;
+        Ok(())
+    }
+
+    /// Sends a tenant's new events to this many shards.
+    ///
+    /// # Errors
+    /// [`Error::Status`]: the cluster has fewer shards, or a node runs an earlier release.
+    pub async fn spread(&self, tenant: &str, shards: u32) -> Result<(), Error> {
+        let tenant = tenant.to_owned();
+        let request = SpreadRequest { tenant, shards };
+        self.service.clone().spread(request).await?;
         Ok(())
     }
 }

@@ -76,7 +76,7 @@ pub use watershed_schema::proto::{
     CountRowsToDeleteResponse, DeadLetter, DeadLetterRow, DescribeClusterResponse,
     DescribeLakeResponse, Event, Filter, GapReason, LakeFile, LakePartition, LakeRange,
     LakeSnapshot, ListFilesResponse, MaintenanceJob, NodeStatus, Object, OnLag, Purged, Replayed,
-    ReplicaStatus, ShardStatus, StatusResponse, UpkeepStep,
+    ReplicaStatus, ShardStatus, StatusResponse, TenantStatus, UpkeepStep,
 };
 pub use watershed_schema::{self as schema, Column};
 pub use {arrow, bytes, futures, metrics, serde_json, tonic, tracing, tracing_subscriber};

@@ -17,6 +17,7 @@ pub mod offline;
 mod pulse;
 mod receive;
 mod seed;
+mod sleep;
 mod status;
 mod storage;
 #[cfg(test)]
@@ -48,8 +49,7 @@ use catch_up::CatchUp;
 use types::{Command, Types};
 
 const HEARTBEAT_MS: u64 = 100;
-/// The heartbeat interval given to openraft: it checks its timers every 13/64 of this, and waits this long for
-/// the answer to a heartbeat. Ours comes from [`Pulse`], so its own clock only has to see that an election is due.
+/// The heartbeat interval given to openraft, which only waits this long for an answer: heartbeats come from [`Pulse`].
 const CLOCK_MS: u64 = 390;
 const ELECTION_MIN_MS: u64 = 400;
 const ELECTION_MAX_MS: u64 = 800;
@@ -113,6 +113,9 @@ pub enum GroupError {
     /// The replica started with an empty log, and does not vote before it has all committed entries.
     #[error("the replica does not vote until it has caught up")]
     CatchingUp,
+    /// The replica is in contact with the leader of its sleeping group.
+    #[error("the replica does not vote while it has a leader")]
+    HasLeader,
 }
 
 /// The parts of a replica.
@@ -162,7 +165,7 @@ impl Group {
         let point = machine::SnapshotPoint::default();
         let opened = machine::RaftMachine::open(Arc::clone(&store), state, point.clone());
         let machine = opened.map_err(|error| stopped(&error))?;
-        let peers = network::Network::new(transport, group);
+        let peers = network::Network::new(Arc::clone(&transport), group);
         let catch_up = CatchUp::open(Arc::clone(&store)).await;
         let catch_up = Arc::new(catch_up.map_err(|error| stopped(&error))?);
         let config = Config {
@@ -172,7 +175,13 @@ impl Group {
         let writes = Arc::clone(&log.writes);
         let raft = Raft::new(node.0, Arc::new(config), peers, log, machine).await;
         let raft = raft.map_err(|error| stopped(&error))?;
-        let heart = pulse.join(raft.clone(), writes);
+        let heart = pulse.join(
+            group,
+            raft.clone(),
+            writes,
+            Arc::clone(&catch_up),
+            transport,
+        );
         Ok(Self {
             raft,
             inbound: inbound::Inbound::default(),
@@ -233,6 +242,11 @@ impl Group {
         Ok(())
     }
 
+    /// Makes a sleeping leader ready for writes and hand-overs. Its own methods do that by themselves.
+    pub async fn wake(&self) {
+        self.heart.wake().await;
+    }
+
     /// Waits until there is a leader.
     ///
     /// # Errors
@@ -254,6 +268,7 @@ impl Group {
     /// [`GroupError::NotLeader`]: nothing was written. [`GroupError::Unknown`] and [`GroupError::Stopped`] leave the
     /// outcome open.
     pub async fn propose(&self, kind: EntryKind, payload: Bytes) -> Result<Applied, GroupError> {
+        self.wake().await;
         self.raft
             .client_write(Command {
                 kind: kind as u8,
@@ -275,6 +290,7 @@ impl Group {
         kind: EntryKind,
         payload: Bytes,
     ) -> Result<Applied, GroupError> {
+        self.wake().await;
         let (responder, completed) = ProgressResponder::complete_only();
         let write = self
             .raft
@@ -299,7 +315,7 @@ impl Group {
     /// # Errors
     /// [`GroupError::NotLeader`], also for a leader that finds no quorum; [`GroupError::Stopped`].
     pub async fn read_index(&self) -> Result<(), GroupError> {
-        let confirmed = self.raft.ensure_linearizable(ReadPolicy::ReadIndex).await;
+        let confirmed = Box::pin(self.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;
         confirmed.map(drop).map_err(|error| match error {
             RaftError::APIError(LinearizableReadError::ForwardToLeader(forward)) => {
                 GroupError::NotLeader {
@@ -404,6 +420,7 @@ fn config(group: GroupId) -> Config {
     let config = Config {
         cluster_name: format!("group-{group}"),
         heartbeat_interval: CLOCK_MS,
+        enable_tick: false,
         enable_heartbeat: false,
         election_timeout_min: ELECTION_MIN_MS,
         election_timeout_max: ELECTION_MAX_MS,

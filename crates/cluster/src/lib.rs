@@ -1,27 +1,30 @@
 //! Sharding, replica placement and Raft. Does not depend on SQLite, ractor or tonic.
 //!
-//! Invariants: a reader looks in every shard that a writer used, also after a tenant was spread; a
+//! Invariants: a reader looks in every shard that a writer used, in any generation of the routing; a
 //! proposal is answered only when its entry is durable on a quorum, committed and applied.
 
 mod control;
 mod group;
 mod placement;
 mod ring;
+mod routing;
 mod state_machine;
 mod transport;
 
 pub use control::{
     Accepted, CONTROL_REVISION, Control, ControlView, EXPIRY_REVISION, KEYS_MAX, Key, Keys,
-    NUMBERED_IDS_REVISION, Node, OBJECTS_REVISION, Objects, Outcome, RELEASE, Refusal,
-    SELECTIONS_REVISION, SERIES_REVISION, Seen, Step, TABLES_REVISION, check_minimum,
-    decode_outcome, due_groups, group_name, next_step, own_minimum, release_name,
+    NUMBERED_IDS_REVISION, Node, OBJECTS_REVISION, Objects, Outcome, RELEASE, ROUTING_REVISION,
+    Refusal, SELECTIONS_REVISION, SERIES_REVISION, Seen, Step, TABLES_REVISION, check_minimum,
+    decode_outcome, due_groups, group_name, minimum_for, next_step, places_for, release_name,
+    spread_step,
 };
 pub use group::offline;
 pub use group::{
     Applied, Base, Done, Group, GroupError, LeaderWatch, Leadership, Pulse, Replica, ReplicaStore,
     Role, Seed, Status,
 };
-pub use placement::{Member, place};
+pub use placement::{Member, balanced};
 pub use ring::Ring;
+pub use routing::{Layout, Period, Routing};
 pub use state_machine::StateMachine;
 pub use transport::{Call, NoPeers, RaftCall, SHARED_BODY_BYTES_MAX, Transport, TransportError};

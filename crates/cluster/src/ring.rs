@@ -3,7 +3,6 @@
 //! Placement is on disk, so every byte that is hashed is ours: never the standard library's hasher, never a
 //! derived `Hash`. `hashring`'s `get_with_replicas` returns duplicates and is not used.
 
-use std::collections::BTreeSet;
 use std::hash::{BuildHasher, Hash, Hasher};
 
 use hashring::HashRing;
@@ -65,22 +64,41 @@ impl Hash for Key<'_> {
     }
 }
 
-/// Which shard owns what.
-#[derive(Clone)]
+/// Consistent hashing over the shards `0..shards`. More shards move keys only to the added ones.
 pub struct Ring {
     points: HashRing<Point, FixedHash>,
     shards: u16,
-    high_volume: BTreeSet<TenantId>,
 }
 
 impl std::fmt::Debug for Ring {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(
-            f,
-            "Ring({} shards, {} high-volume tenants)",
-            self.shards,
-            self.high_volume.len()
-        )
+        write!(f, "Ring({} shards)", self.shards)
+    }
+}
+
+impl PartialEq for Ring {
+    fn eq(&self, other: &Self) -> bool {
+        self.shards == other.shards
+    }
+}
+
+impl Eq for Ring {}
+
+/// One of `count` places for a key. One more place moves keys only to that place, and all get equal
+/// shares, which a ring gives only to many (Lamping and Veach, arXiv 1406.2294).
+pub(crate) fn place_of(tenant: &TenantId, key: &[u8], count: usize) -> usize {
+    let tenant = tenant.as_str();
+    let mut random = FixedHash.hash_one(Key { tenant, key });
+    let mut place = 0;
+    loop {
+        random = random
+            .wrapping_mul(2_862_933_555_777_941_757)
+            .wrapping_add(1);
+        let next = ((place as u64 + 1) << 31) / ((random >> 33) + 1);
+        match usize::try_from(next) {
+            Ok(next) if next < count => place = next,
+            _ => return place,
+        }
     }
 }
 
@@ -100,50 +118,27 @@ impl Ring {
             })
         };
         points.batch_add((0..shards).flat_map(of_shard).collect());
-        Self {
-            points,
-            shards,
-            high_volume: BTreeSet::new(),
-        }
+        Self { points, shards }
     }
 
-    /// From now on the tenant's events are spread over all shards by trace.
-    pub fn graduate(&mut self, tenant: TenantId) {
-        self.high_volume.insert(tenant);
-    }
-
-    /// Whether the tenant is spread over all shards.
+    /// The number of shards.
     #[must_use]
-    pub fn is_high_volume(&self, tenant: &TenantId) -> bool {
-        self.high_volume.contains(tenant)
+    pub fn shards(&self) -> u16 {
+        self.shards
     }
 
-    /// Where an event goes. A low-volume tenant lives on one shard, whatever the key.
+    /// The shard of a tenant that is not spread.
+    #[must_use]
+    pub fn home(&self, tenant: &TenantId) -> ShardId {
+        self.owner(tenant, b"")
+    }
+
+    /// The shard of a key of a tenant that is spread over all shards.
     ///
-    /// `key` = trace id, else session id, else actor or anonymous id, else event id.
+    /// # Panics
+    /// Never: the ring has points.
     #[must_use]
-    pub fn shard(&self, tenant: &TenantId, key: &[u8]) -> ShardId {
-        let key = if self.is_high_volume(tenant) {
-            key
-        } else {
-            b""
-        };
-        self.owner(tenant, key)
-    }
-
-    /// Where a reader must look: the old home of a graduated tenant and its new places.
-    #[must_use]
-    pub fn query_shards(&self, tenant: &TenantId, trace: Option<&[u8]>) -> Vec<ShardId> {
-        let home = self.owner(tenant, b"");
-        let places: BTreeSet<ShardId> = match trace {
-            _ if !self.is_high_volume(tenant) => [home].into(),
-            Some(trace) => [home, self.owner(tenant, trace)].into(),
-            None => (0..self.shards).map(ShardId).collect(),
-        };
-        places.into_iter().collect()
-    }
-
-    fn owner(&self, tenant: &TenantId, key: &[u8]) -> ShardId {
+    pub fn owner(&self, tenant: &TenantId, key: &[u8]) -> ShardId {
         let key = Key {
             tenant: tenant.as_str(),
             key,
@@ -157,28 +152,20 @@ impl Ring {
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
-
     use super::*;
 
     fn tenant(name: &str) -> TenantId {
         TenantId::new(name).expect("a tenant")
     }
 
-    fn spread(shards: u16) -> Ring {
-        let mut ring = Ring::new(shards);
-        ring.graduate(tenant("big"));
-        ring
-    }
-
     /// Never change these: they determine the shards of stored events.
     #[test]
     fn vectors() {
-        let ring = spread(16);
-        let of = |name: &str, key: &str| ring.shard(&tenant(name), key.as_bytes()).0;
+        let ring = Ring::new(16);
+        let of = |name: &str, key: &str| ring.owner(&tenant(name), key.as_bytes()).0;
         let found = [
             of("default", ""),
-            of("acme", "any"),
+            of("acme", ""),
             of("big", ""),
             of("big", "trace-1"),
             of("big", "trace-2"),
@@ -190,23 +177,11 @@ mod tests {
     const VECTORS: [u16; 6] = [4, 5, 5, 8, 15, 8];
 
     #[test]
-    fn a_low_volume_tenant_has_one_home() {
-        let ring = spread(16);
-        let homes: BTreeSet<_> = (0..100u32)
-            .map(|key| ring.shard(&tenant("small"), &key.to_le_bytes()))
-            .collect();
-        assert_eq!(
-            homes.into_iter().collect::<Vec<_>>(),
-            ring.query_shards(&tenant("small"), None)
-        );
-    }
-
-    #[test]
     fn shards_get_equal_shares() {
-        let ring = spread(16);
+        let ring = Ring::new(16);
         let mut counts = [0u32; 16];
         (0..160_000u32).for_each(|key| {
-            counts[usize::from(ring.shard(&tenant("big"), &key.to_le_bytes()).0)] += 1;
+            counts[usize::from(ring.owner(&tenant("big"), &key.to_le_bytes()).0)] += 1;
         });
         let max = counts.iter().max().expect("16 shards");
         assert!(*max < 10_000 * 13 / 10, "{counts:?}");
@@ -214,12 +189,12 @@ mod tests {
 
     #[test]
     fn one_more_shard_moves_only_its_share() {
-        let (before, after) = (spread(16), spread(17));
+        let (before, after) = (Ring::new(16), Ring::new(17));
         let moved: Vec<_> = (0..10_000u32)
             .map(|key| {
                 (
-                    before.shard(&tenant("big"), &key.to_le_bytes()),
-                    after.shard(&tenant("big"), &key.to_le_bytes()),
+                    before.owner(&tenant("big"), &key.to_le_bytes()),
+                    after.owner(&tenant("big"), &key.to_le_bytes()),
                 )
             })
             .filter(|(old, new)| old != new)
@@ -235,19 +210,25 @@ mod tests {
         );
     }
 
-    proptest! {
-        #[test]
-        fn a_reader_always_looks_where_the_writer_wrote(name in "[a-z]{1,8}", trace in "[0-9a-f]{32}", grow in any::<bool>()) {
-            let mut ring = Ring::new(16);
-            let tenant = tenant(&name);
-            let before = ring.shard(&tenant, trace.as_bytes());
-            if grow {
-                ring.graduate(tenant.clone());
+    #[test]
+    fn places_get_equal_shares_and_keys_move_only_to_a_new_one() {
+        let big = tenant("big");
+        let place = |key: u32, count| place_of(&big, &key.to_le_bytes(), count);
+        for count in 1..=8 {
+            let mut shares = vec![0; count];
+            for key in 0..40_000 {
+                shares[place(key, count)] += count;
+                assert!([place(key, count), count].contains(&place(key, count + 1)));
             }
-            let now = ring.shard(&tenant, trace.as_bytes());
-            for request in [ring.query_shards(&tenant, Some(trace.as_bytes())), ring.query_shards(&tenant, None)] {
-                prop_assert!(request.contains(&before) && request.contains(&now));
-            }
+            assert!(
+                shares.iter().all(|share| (38_000..42_000).contains(share)),
+                "{shares:?}"
+            );
         }
+        // Never change these either.
+        assert_eq!(
+            [0, 1, 2, 3, 4, 5].map(|key| place(key, 8)),
+            [4, 2, 0, 4, 2, 2]
+        );
     }
 }

@@ -28,6 +28,8 @@ pub enum RaftCall {
     Snapshot = 6,
     /// The leader names its successor.
     TransferLeader = 7,
+    /// One heartbeat for all sleeping groups that the sender leads. Any group of the node takes it.
+    Sleep = 8,
 }
 
 impl RaftCall {
@@ -43,6 +45,7 @@ impl RaftCall {
             PreVote,
             Snapshot,
             TransferLeader,
+            Self::Sleep,
         ];
         all.into_iter().find(|call| *call as u8 == number)
     }
@@ -52,7 +55,7 @@ impl RaftCall {
     pub fn is_urgent(self) -> bool {
         matches!(
             self,
-            Self::Heartbeat | Self::Vote | Self::PreVote | Self::TransferLeader
+            Self::Heartbeat | Self::Vote | Self::PreVote | Self::TransferLeader | Self::Sleep
         )
     }
 }

@@ -65,5 +65,3 @@ pub fn available_bytes(path: &Path) -> u64 {
 pub fn inode(path: &Path) -> Option<(u64, u64)> {
     path.metadata().ok().map(|file| (file.dev(), file.ino()))
 }
-
-pub(crate) const PAGE_BYTES: u32 = 16 * 1024;

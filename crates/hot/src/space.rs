@@ -18,17 +18,17 @@ use rusqlite::Connection;
 use rusqlite::config::DbConfig;
 use watershed_schema::Lsn;
 
-use crate::file::{Files, PAGE_BYTES};
+use crate::file::Files;
 use crate::{HotError, meta};
 
 /// A disk with less free space is nearly full.
 const TIGHT_BYTES: u64 = 256 << 20;
 /// The length at which the write-ahead log is emptied on a nearly full disk.
 const TIGHT_WAL_BYTES: u64 = 128 << 10;
-/// SQLite's default.
-const CHECKPOINT_PAGES: u32 = 1_000;
-/// Pages released in one step, which an append may have to wait for.
-const STEP_PAGES_MAX: u64 = 128;
+/// The length at which it is emptied otherwise.
+const CHECKPOINT_BYTES: u64 = 16 << 20;
+/// The space released in one step, which an append may have to wait for.
+const STEP_BYTES_MAX: u64 = 2 << 20;
 /// A file is rebuilt in memory, and only if it holds no more than this.
 const REBUILD_BYTES_MAX: u64 = 64 << 20;
 /// The longest wait of a checkpoint for readers.
@@ -42,7 +42,8 @@ const SCRUBBED: &str = "hot.scrubbed";
 /// Space management of one file, run by its writer thread.
 pub(crate) struct Space {
     pub(crate) files: Files,
-    is_tight: bool,
+    /// `None` before the first step.
+    is_tight: Option<bool>,
     is_shrinking: bool,
     /// The entries up to which the file is to be scrubbed once they are purged.
     scrubs: BTreeSet<Lsn>,
@@ -55,7 +56,7 @@ impl Space {
     pub(crate) fn new(files: Files) -> Self {
         Self {
             files,
-            is_tight: false,
+            is_tight: None,
             is_shrinking: false,
             scrubs: BTreeSet::new(),
             released: None,
@@ -87,11 +88,12 @@ impl Space {
 
     fn try_step(&mut self, connection: &Connection, has_purged: bool) -> Result<(), HotError> {
         let is_tight = self.files.available_bytes() < TIGHT_BYTES;
-        if is_tight != self.is_tight {
-            let pages = if is_tight { 0 } else { CHECKPOINT_PAGES };
-            connection.pragma_update(None, "wal_autocheckpoint", pages)?;
+        if Some(is_tight) != self.is_tight {
+            let bytes = if is_tight { 0 } else { CHECKPOINT_BYTES };
+            let pages = bytes / number(connection, "page_size")?;
+            connection.pragma_update(None, "wal_autocheckpoint", pages.cast_signed())?;
             connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, is_tight)?;
-            self.is_tight = is_tight;
+            self.is_tight = Some(is_tight);
         }
         if is_tight && self.files.wal_bytes() > TIGHT_WAL_BYTES {
             self.checkpoint(connection)?;
@@ -146,7 +148,7 @@ impl Space {
     fn rebuild(&self, connection: &Connection) -> Result<bool, HotError> {
         let pages = number(connection, "page_count")? - number(connection, "freelist_count")?;
         let bytes_max = REBUILD_BYTES_MAX.min(self.files.available_bytes() / 2);
-        let fits = pages * u64::from(PAGE_BYTES) <= bytes_max;
+        let fits = pages * number(connection, "page_size")? <= bytes_max;
         if fits {
             connection.execute_batch(
                 "PRAGMA temp_store = MEMORY; PRAGMA auto_vacuum = INCREMENTAL; VACUUM",
@@ -167,7 +169,7 @@ impl Space {
             return Ok(false);
         }
         // Pages that are moved pass through the write-ahead log.
-        let pages = (available / u64::from(PAGE_BYTES) / 8).clamp(1, STEP_PAGES_MAX);
+        let pages = ((available / 8).min(STEP_BYTES_MAX) / number(connection, "page_size")?).max(1);
         let mut statement = connection.prepare(&format!("PRAGMA incremental_vacuum({pages})"))?;
         let mut released = statement.query([])?;
         while released.next()?.is_some() {}
@@ -176,7 +178,7 @@ impl Space {
 
     /// Moves the write-ahead log into the file and truncates both; `false` if space is short or readers are in the way.
     fn checkpoint(&self, connection: &Connection) -> Result<bool, HotError> {
-        let bytes = number(connection, "page_count")? * u64::from(PAGE_BYTES);
+        let bytes = number(connection, "page_count")? * number(connection, "page_size")?;
         if bytes.saturating_sub(self.files.main_bytes()) > self.files.available_bytes() {
             return Ok(false);
         }

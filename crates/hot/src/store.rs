@@ -10,7 +10,7 @@ use rusqlite::{Connection, ErrorCode};
 use watershed_schema::proto::BatchHeader;
 use watershed_schema::{LogRecord, Lsn, Seq};
 
-use crate::file::{Files, PAGE_BYTES};
+use crate::file::Files;
 use crate::space::Space;
 use crate::writer::{Base, Done, Queue, Write};
 use crate::{HotError, meta, reader, writer};
@@ -18,6 +18,8 @@ use crate::{HotError, meta, reader, writer};
 /// "WSHD": marks the file as ours.
 const APPLICATION_ID: i32 = 0x5753_4844;
 const VERSION: i32 = 3;
+/// Of a new file; those of earlier releases have 16 KiB. A small commit writes two to six pages.
+const PAGE_BYTES: u32 = 4 << 10;
 /// A write-ahead log that has grown beyond this is cut back when it is reused.
 const WAL_BYTES_MAX: u32 = 32 << 20;
 

@@ -112,10 +112,12 @@ pub struct Config {
     pub cluster_tls_ca_file: PathBuf,
     /// Failure domain. Replicas of a shard are placed in different zones where possible.
     pub zone: String,
-    /// Number of shards, 1 to 1024; fixed when the cluster is founded. If it is not set, a node takes that of its data folder, its cluster or the lake that it adopts.
+    /// Number of shards, 1 to 1024, with which a cluster is founded; `watershed cluster shards` adds more. If it is not set, a node takes that of its data folder, its cluster or the lake that it adopts.
     pub shards: u16,
     /// Tenants that are spread over all shards by trace. A tenant stays spread after it is removed from the list.
     pub high_volume_tenants: Vec<String>,
+    /// A tenant gets one shard for each so many events a minute, up to one for each node; 0 turns that off. In a cluster that release 0.1.2 or earlier founded, it applies only if it is set.
+    pub high_volume_threshold: u64,
     /// Memory for everything that clients cause: request bodies, queries and streams. `0B`: half of the container's memory limit, or of the machine's memory.
     pub memory_budget: SizeSetting,
     /// Bytes of requests in flight; more is refused with `RESOURCE_EXHAUSTED`.
@@ -184,6 +186,8 @@ pub struct Config {
     pub lake: LakeConfig,
     #[serde(skip)]
     pub(crate) is_shards_set: bool,
+    #[serde(skip)]
+    pub(crate) is_threshold_set: bool,
 }
 
 impl Default for Config {
@@ -216,6 +220,7 @@ impl Default for Config {
             zone: String::new(),
             shards: 4,
             high_volume_tenants: Vec::new(),
+            high_volume_threshold: 300_000,
             memory_budget: SizeSetting(0),
             budget: SizeSetting(64 << 20),
             hot_retention: DurationSetting::from_secs(300),
@@ -250,6 +255,7 @@ impl Default for Config {
             alerts: AlertsConfig::default(),
             lake: LakeConfig::default(),
             is_shards_set: false,
+            is_threshold_set: false,
         }
     }
 }
@@ -330,14 +336,17 @@ impl Config {
             Table::try_from(Self::default()).expect("invariant: the defaults are TOML");
         let file = file.map(read).transpose()?.unwrap_or_default();
         let mut is_shards_set = file.contains_key("shards");
+        let mut is_threshold_set = file.contains_key("high_volume_threshold");
         layers::lay(&mut settings, file);
         for (key, text) in environment.into_iter().chain(flags) {
             is_shards_set |= key == "shards";
+            is_threshold_set |= key == "high_volume_threshold";
             layers::set(&mut settings, key.replace(['.', '-'], "_"), &text);
         }
         let config = settings.try_into().map_err(ConfigError::Setting)?;
         Self {
             is_shards_set,
+            is_threshold_set,
             ..config
         }
         .checked()

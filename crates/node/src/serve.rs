@@ -13,7 +13,7 @@ use futures::future::{BoxFuture, LocalBoxFuture};
 use tokio_util::sync::CancellationToken;
 use tonic_health::ServingStatus;
 use watershed_access::{Auth, lost_keys};
-use watershed_actors::{DiskSpace, Node, Settings};
+use watershed_actors::{DiskSpace, Node, Settings, Threshold};
 use watershed_backup::{Adoption, Copier};
 use watershed_lake::Lake;
 use watershed_memory::MemoryBudget;
@@ -305,6 +305,10 @@ async fn start(
         storage: folder.storage.clone(),
         shards: adoption.shards,
         high_volume: recorded::spread(&config.data_dir, spread)?,
+        threshold: Threshold {
+            events_per_minute: config.high_volume_threshold,
+            is_set: config.is_threshold_set,
+        },
         ingest_actors: std::thread::available_parallelism().map_or(1, usize::from),
         hot_retention: config.hot_retention.0,
         flush_interval: config.flush_interval.0,
@@ -322,6 +326,7 @@ async fn start(
         adoption.seed(&storage)?;
     }
     let node = Node::start(settings, membership, lake).await?;
-    recorded::shards(&config.data_dir, u16::try_from(node.shards().len())?)?;
+    let first = node.routing().shard_counts().next();
+    recorded::shards(&config.data_dir, first.unwrap_or(config.shards))?;
     Ok(node)
 }

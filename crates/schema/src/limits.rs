@@ -63,6 +63,9 @@ pub const TIME_MICROS_MIN: i64 = -62_135_596_800_000_000;
 pub const TIME_MICROS_MAX: i64 = 253_402_300_799_999_999;
 
 const HOUR_MICROS: i64 = 3600 * 1_000_000;
+/// Shards of a cluster.
+pub const SHARDS_MAX: u16 = 1_024;
+
 const _: () = assert!(
     TIME_MICROS_MAX / HOUR_MICROS <= i32::MAX as i64,
     "a table counts its partitions' hours in 32 bits"

@@ -13,6 +13,7 @@ pub struct Positions {
     staged: Seq,
     tail: Seq,
     expired: Seq,
+    generation: u64,
 }
 
 impl Default for Positions {
@@ -23,6 +24,7 @@ impl Default for Positions {
             staged: Seq::FIRST,
             tail: Seq::FIRST,
             expired: Seq::FIRST,
+            generation: 0,
         }
     }
 }
@@ -73,6 +75,17 @@ impl Positions {
     /// Retention has deleted everything below; an earlier position changes nothing.
     pub fn expire(&mut self, below: Seq) {
         self.expired = self.expired.max(below.min(self.tail));
+    }
+
+    /// The generation of the last fence. No event below the tail was routed by a later one.
+    #[must_use]
+    pub fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    /// A fence was committed; an earlier one changes nothing.
+    pub fn fence(&mut self, generation: u64) {
+        self.generation = self.generation.max(generation);
     }
 
     /// More events were committed.

@@ -4,9 +4,9 @@ use watershed_access::{Access, Caller, Refusal};
 use watershed_actors::OperatorError;
 use watershed_backup::Chunks;
 use watershed_schema::proto::{
-    BackupRequest, DescribeClusterResponse, NodeState, TransferLeaderRequest,
+    BackupRequest, DescribeClusterResponse, NodeState, SpreadRequest, TransferLeaderRequest,
 };
-use watershed_schema::{GroupId, NodeId, ShardId};
+use watershed_schema::{GroupId, NodeId, ShardId, TenantId};
 
 use crate::Service;
 
@@ -51,6 +51,28 @@ impl Service {
         let group = GroupId::of_shard(ShardId(id));
         let transferred = node.operator().transfer(group, NodeId(to)).await;
         transferred.map_err(refusal)
+    }
+
+    /// Raises the number of shards.
+    pub async fn set_shards(&self, caller: &Caller, shards: u32) -> Result<(), Refusal> {
+        caller.require(Access::ClusterAdmin)?;
+        caller.audit_detail("shards", shards);
+        let operator = self.parts.node.operator();
+        operator.set_shards(shards).await.map_err(refusal)
+    }
+
+    /// Sends a tenant's new events to a number of shards.
+    pub async fn spread(&self, caller: &Caller, request: SpreadRequest) -> Result<(), Refusal> {
+        caller.require(Access::ClusterAdmin)?;
+        let tenant =
+            TenantId::new(&request.tenant).map_err(|error| Refusal::Invalid(error.to_string()))?;
+        caller.audit_detail("tenant", tenant.as_str());
+        caller.audit_detail("shards", request.shards);
+        let operator = self.parts.node.operator();
+        operator
+            .spread(&tenant, request.shards)
+            .await
+            .map_err(refusal)
     }
 
     /// Starts a backup of the cluster.

@@ -33,7 +33,7 @@ impl HotTier for ClusterShards {
         let unavailable = |error: ReadError| HotTierError::Unavailable(error.to_string());
         let homes = self
             .0
-            .fresh_ring()
+            .fresh_routing()
             .await
             .map_err(unavailable)?
             .query_shards(tenant, trace.map(str::as_bytes));

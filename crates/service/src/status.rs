@@ -22,7 +22,13 @@ impl Service {
             .map_or((String::new(), Duration::ZERO), |failing| {
                 (failing.reason, failing.since.elapsed())
             });
+        let tenant = caller.tenant_for(Access::Query).ok();
+        let shards = tenant
+            .iter()
+            .flat_map(|tenant| node.routing().layout(tenant).shards());
         Ok(proto::StatusResponse {
+            tenant_shards: shards.map(|shard| shard.0.into()).collect(),
+            tenant: tenant.map(|tenant| tenant.to_string()).unwrap_or_default(),
             outages: health.outages(),
             warnings: [health.warnings(), health.failing_jobs(caller.is_operator())].concat(),
             version: env!("CARGO_PKG_VERSION").to_owned(),

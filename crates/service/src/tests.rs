@@ -26,6 +26,7 @@ async fn start(dir: &std::path::Path) -> Service {
         storage: Storage::default(),
         shards: 1,
         high_volume: Vec::new(),
+        threshold: Default::default(),
         ingest_actors: 1,
         hot_retention: Duration::from_mins(5),
         flush_interval: Duration::from_hours(1),

@@ -14,7 +14,7 @@ pub enum StorageError {
     Unusable { folder: PathBuf, cause: io::Error },
     #[error("data_dir {}: another process uses it", .0.display())]
     Locked(PathBuf),
-    #[error("shards: {} was made with {created}, the settings say {configured}; change the setting `shards` to {created}", folder.display())]
+    #[error("shards: {} was made with {created}, the settings say {configured}; change the setting `shards` to {created} (`watershed cluster shards` adds more)", folder.display())]
     Shards {
         folder: PathBuf,
         created: u16,

@@ -5,11 +5,12 @@ use std::path::Path;
 
 use crate::durable::write_durably;
 use anyhow::Context as _;
+use watershed_actors::recovery::StoredControl;
 use watershed_schema::TenantId;
 
 pub(crate) const SHARDS_FILE: &str = "shards.count";
 
-/// Records the number of shards, unless one is recorded. Opening the folder refuses any other number later.
+/// Records the number of shards, unless one is recorded. Opening the folder later refuses a number that its cluster never had.
 pub fn shards(folder: &Path, shards: u16) -> anyhow::Result<()> {
     let path = folder.join(SHARDS_FILE);
     if !path.exists() {
@@ -23,6 +24,18 @@ pub fn shards(folder: &Path, shards: u16) -> anyhow::Result<()> {
 pub fn shard_count(folder: &Path) -> Option<u16> {
     let count = crate::error::read_json(&folder.join(SHARDS_FILE)).ok()?;
     count.filter(|_| has_logs(folder))
+}
+
+/// Whether the cluster has or had this number of shards, by the folder's control log.
+pub(crate) fn ever_had(folder: &Path, shards: u16) -> bool {
+    let control = StoredControl::read(&folder.join("shards"));
+    control.is_ok_and(|control| {
+        control
+            .view
+            .routing
+            .shard_counts()
+            .any(|count| count == shards)
+    })
 }
 
 pub(crate) fn has_logs(folder: &Path) -> bool {

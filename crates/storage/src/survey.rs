@@ -123,6 +123,7 @@ impl Survey {
         );
         if let Some(created) = read_json::<u16>(&folder.join(SHARDS_FILE))?
             .filter(|created| *created != config.shards && has_logs(&folder))
+            && !crate::recorded::ever_had(&folder, config.shards)
         {
             anyhow::bail!(StorageError::Shards {
                 folder,

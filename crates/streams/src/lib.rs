@@ -27,9 +27,10 @@ use futures::stream::{self, Stream as FuturesStream};
 use prost::Message as _;
 use tokio_util::sync::CancellationToken;
 use watershed_actors::priority::PRIORITY;
-use watershed_actors::{Cursor, Filter, Node, OnLag, Pages, Step, Subscriber};
+use watershed_actors::{Cursor, Filter, Node, OnLag, Pages, ReadError, Step, Subscriber};
 use watershed_memory::{MemoryBudget, Purpose, Reservation};
 use watershed_query::{Condition, Engine};
+use watershed_schema::proto::subscribe_request::Start;
 use watershed_schema::{Seq, ShardId, TenantId, proto};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -40,6 +41,7 @@ use live::Progress;
 use matching::Wanted;
 use message::Content;
 use pace::Pace;
+use start::Starts;
 use token::Tokens;
 
 pub use error::StreamError;
@@ -159,6 +161,16 @@ impl Streams {
         tenant: TenantId,
         request: proto::SubscribeRequest,
     ) -> Result<Stream, StreamError> {
+        self.open_with(tenant, request, true).await
+    }
+
+    /// A live query needs no order across shards, and its time would wait for those that are read last.
+    async fn open_with(
+        &self,
+        tenant: TenantId,
+        request: proto::SubscribeRequest,
+        is_ordered: bool,
+    ) -> Result<Stream, StreamError> {
         if self.drain().is_cancelled() {
             return Err(StreamError::Draining);
         }
@@ -180,17 +192,25 @@ impl Streams {
         let filter = Arc::new(filter.narrowed(needs));
         let slot = self.slots.take(&tenant)?;
         let filter_hash = hash(&tenant, &wanted);
-        let resume = |token: &[u8]| self.tokens.read(token, filter_hash);
-        let cursors = start::Starts {
-            streams: self,
+        let resumed = match &request.start {
+            Some(Start::ResumeToken(token)) => self.tokens.read(token, filter_hash)?,
+            _ => Vec::new(),
+        };
+        let starts = Starts {
+            node: &self.node,
+            engine: &self.engine,
+            pages: &self.pages,
             tenant: &tenant,
-        }
-        .cursors(request.start, resume)
-        .await?;
-        let history = LakeReader::new(self, &tenant, &filter);
+            is_ordered,
+        };
+        let course = starts.course(request.start, &resumed).await?;
+        let (history, cursors) = (
+            LakeReader::new(self, &tenant, &filter),
+            course.cursors.clone(),
+        );
         let subscriber =
             self.node
-                .subscribe(&self.pages, tenant, Arc::clone(&filter), on_lag, &cursors);
+                .subscribe(&self.pages, tenant, Arc::clone(&filter), on_lag, course);
         let pace = self.limits().pace();
         let wanted = Arc::new(Wanted { filter, condition });
         let tokens = self.tokens.clone();
@@ -264,7 +284,11 @@ impl Stream {
             }
         }
         loop {
-            let unsent = match self.step().await? {
+            let Some(step) = self.step().await? else {
+                Box::pin(self.follow_routing()).await?;
+                continue;
+            };
+            let unsent = match step {
                 Step::Trimmed { shard, from, to } => {
                     self.history.begin(shard, from, to).await?;
                     continue;
@@ -317,6 +341,26 @@ impl Stream {
         }
     }
 
+    /// Continues in the shards that the tenant has now.
+    async fn follow_routing(&mut self) -> Result<(), StreamError> {
+        let starts = Starts {
+            node: &self.node,
+            engine: &self.engine,
+            pages: &self.pages,
+            tenant: self.subscriber.tenant(),
+            is_ordered: true,
+        };
+        let start = Some(Start::ResumeToken(Default::default()));
+        let course = starts.course(start, &self.subscriber.cursors()).await?;
+        for cursor in &course.cursors {
+            if self.cursors.iter().all(|known| known.shard != cursor.shard) {
+                self.cursors.push(cursor.clone());
+            }
+        }
+        self.subscriber.follow(course);
+        Ok(())
+    }
+
     /// The tails of the shards that are ahead of the stream, as far as this node knows.
     fn behind(&self, node: &Node) -> Vec<Cursor> {
         let tail = |cursor: &&Cursor| {
@@ -339,7 +383,7 @@ impl Stream {
             .collect()
     }
 
-    /// Every step, also those without a match. The last item is an error.
+    /// Every step, also those without a match. The last item is an error, unless the tenant's shards change.
     fn steps(
         self,
         behind: Vec<Cursor>,
@@ -347,15 +391,21 @@ impl Stream {
         stream::unfold(Some((self, behind)), |state| async move {
             let (mut stream, mut behind) = state?;
             match stream.progress(&mut behind).await {
-                Ok(progress) => Some((Ok(progress), Some((stream, behind)))),
+                Ok(progress) => Some((Ok(progress?), Some((stream, behind)))),
                 Err(error) => Some((Err(error), None)),
             }
         })
     }
 
-    async fn progress(&mut self, behind: &mut Vec<Cursor>) -> Result<Progress, StreamError> {
+    async fn progress(
+        &mut self,
+        behind: &mut Vec<Cursor>,
+    ) -> Result<Option<Progress>, StreamError> {
         loop {
-            let (shard, found, lost, to) = match self.step().await? {
+            let Some(step) = self.step().await? else {
+                return Ok(None);
+            };
+            let (shard, found, lost, to) = match step {
                 Step::Trimmed { shard, from, to } => {
                     self.history.begin(shard, from, to).await?;
                     continue;
@@ -385,24 +435,28 @@ impl Stream {
                         .is_some_and(|at| at < cursor.next)
             };
             behind.retain(is_behind);
-            return Ok(Progress {
+            return Ok(Some(Progress {
                 shard,
                 found,
                 lost,
                 to,
                 behind: behind.iter().map(|cursor| cursor.shard).collect(),
-            });
+            }));
         }
     }
 
-    async fn step(&mut self) -> Result<Step, StreamError> {
+    /// `None` if the tenant's shards have changed.
+    async fn step(&mut self) -> Result<Option<Step>, StreamError> {
         if let Some(step) = self.waiting.take() {
-            return Ok(step);
+            return Ok(Some(step));
         }
         loop {
             let step = match self.history.next().await? {
                 Some(step) => step,
-                None => self.subscriber.next().await?,
+                None => match self.subscriber.next().await {
+                    Err(ReadError::Rerouted) => return Ok(None),
+                    step => step?,
+                },
             };
             // Not even a condition may see deleted events: its error could quote them.
             if let Step::Events {
@@ -416,7 +470,7 @@ impl Stream {
             {
                 continue;
             }
-            return Ok(step);
+            return Ok(Some(step));
         }
     }
 

@@ -8,7 +8,7 @@
 //!
 //! Every update has a token, from which any node computes the open windows again. Each window is
 //! delivered once, with all its events. After a deletion the query resumes from its own token, so that
-//! no window contains deleted events.
+//! no window contains deleted events. It does the same when the tenant's shards change.
 
 mod place;
 mod start;
@@ -175,7 +175,12 @@ impl Live {
     async fn wait_for_news(&mut self) -> Result<(), StreamError> {
         while self.closed.is_empty() {
             let closed = tokio::select! {
-                step = self.steps.next() => self.folded(step.expect("invariant: a subscription ends with a refusal")?).await?,
+                step = self.steps.next() => if let Some(step) = step {
+                    self.folded(step?).await?
+                } else {
+                    Box::pin(self.start_again()).await?;
+                    continue;
+                },
                 _ = self.ticks.tick() => self.ticked().await?,
             };
             let (late, lost) = (self.windows.lock().late(), self.lost);

@@ -1,47 +1,52 @@
 //! The start position of a subscription in each shard.
 
-use watershed_actors::{Cursor, ReadError, ShardHandle};
+use futures::future::try_join_all;
+use watershed_actors::{Course, Cursor, Layout, Node, Pages, ReadError, ShardHandle};
 use watershed_hot::ScanRequest;
 use watershed_lake::ShardRows;
+use watershed_query::Engine;
 use watershed_schema::proto::subscribe_request::Start;
 use watershed_schema::{Column, Row, Seq, TenantId, Value};
 
-use crate::Streams;
 use crate::error::StreamError;
 
 /// Finds the starts of one tenant's stream.
 pub(super) struct Starts<'a> {
-    pub(super) streams: &'a Streams,
+    pub(super) node: &'a Node,
+    pub(super) engine: &'a Engine,
+    pub(super) pages: &'a Pages,
     pub(super) tenant: &'a TenantId,
+    /// Whether keys that move to another shard must keep their order.
+    pub(super) is_ordered: bool,
 }
 
 impl Starts<'_> {
-    /// Cursors of every shard that may hold the tenant's events, now or later.
-    pub(super) async fn cursors(
+    /// Every shard that may hold the tenant's events. `resumed` has the positions of a token.
+    pub(super) async fn course(
         &self,
         start: Option<Start>,
-        resume: impl FnOnce(&[u8]) -> Result<Vec<Cursor>, StreamError>,
-    ) -> Result<Vec<Cursor>, StreamError> {
-        let resumed = match &start {
-            Some(Start::ResumeToken(token)) => resume(token)?,
-            _ => Vec::new(),
-        };
-        let node = &self.streams.node;
-        let homes = node.fresh_ring().await?.query_shards(self.tenant, None);
+        resumed: &[Cursor],
+    ) -> Result<Course, StreamError> {
+        let routing = self.node.fresh_routing().await?;
+        let history = routing.history(self.tenant);
+        let homes = routing.query_shards(self.tenant, None).into_iter();
+        let shards = Vec::from_iter(homes.map(|shard| &self.node.shards()[usize::from(shard.0)]));
         let mut cursors = Vec::new();
-        for shard in node
-            .shards()
-            .iter()
-            .filter(|shard| homes.contains(&shard.id()))
-        {
+        for shard in &shards {
             let known = resumed
                 .iter()
                 .find(|cursor| cursor.shard == shard.id())
                 .map(|cursor| cursor.next);
             let next = match (&start, known) {
                 (Some(Start::ResumeToken(_)), Some(next)) => within(shard, next).await?,
-                (Some(Start::ResumeToken(_)), None) => Seq::FIRST,
-                (Some(Start::Earliest(_)), _) if self.streams.engine.has_lake() => {
+                (Some(Start::ResumeToken(_)), None) => {
+                    let mut periods = history.iter();
+                    match periods.find(|period| period.layout.shards().contains(&shard.id())) {
+                        Some(first) if first.since > 0 => shard.start_of(first.since).await?,
+                        _ => Seq::FIRST,
+                    }
+                }
+                (Some(Start::Earliest(_)), _) if self.engine.has_lake() => {
                     shard.read_index().await?.expired()
                 }
                 (Some(Start::Earliest(_)), _) => shard.read_index().await?.first(),
@@ -53,7 +58,19 @@ impl Starts<'_> {
                 next,
             });
         }
-        Ok(cursors)
+        let mut course = Course {
+            cursors,
+            generation: routing.generation(),
+            ..Course::default()
+        };
+        for period in history.iter().skip(1) {
+            if self.is_ordered && matches!(period.layout, Layout::Listed(_)) {
+                let starts =
+                    Vec::from_iter(shards.iter().map(|shard| start_of(shard, period.since)));
+                course.cuts.push_back(try_join_all(starts).await?);
+            }
+        }
+        Ok(course)
     }
 
     /// The first event at or after a time: in the lake where the hot tier begins later, else in the hot tier.
@@ -66,7 +83,7 @@ impl Starts<'_> {
                 min_ts_us: Some(from_us),
                 ..ScanRequest::from(next)
             };
-            let (pages, handle) = (&self.streams.pages, shard.clone());
+            let (pages, handle) = (self.pages, (*shard).clone());
             let read = Box::pin(async move { handle.read(request).await });
             let page = match pages.limited(shard.is_here(), read).await? {
                 Ok(page) => page,
@@ -79,7 +96,7 @@ impl Starts<'_> {
                         to,
                         from_us: Some(from_us),
                     };
-                    let engine = self.streams.engine.clone();
+                    let engine = self.engine.clone();
                     let search = Box::pin(async move { engine.first_in_lake(trimmed).await });
                     if let Some(seq) = pages.limited(false, search).await?? {
                         return Ok(seq);
@@ -105,6 +122,13 @@ impl Starts<'_> {
         }
         Ok(tail)
     }
+}
+
+async fn start_of(shard: &ShardHandle, generation: u64) -> Result<Cursor, ReadError> {
+    Ok(Cursor {
+        shard: shard.id(),
+        next: shard.start_of(generation).await?,
+    })
 }
 
 /// A token from the future belongs to another history of this shard. This replica may be behind the one that gave it.

@@ -71,6 +71,7 @@ async fn swap_pointers(data_dir: &Path, tables: usize, each: usize) {
         storage: Storage::default(),
         shards: 4,
         high_volume: Vec::new(),
+        threshold: Default::default(),
         ingest_actors: 1,
         hot_retention: Duration::ZERO,
         flush_interval: Duration::from_secs(60),

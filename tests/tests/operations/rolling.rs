@@ -67,6 +67,14 @@ async fn upgrade_with_the_clusters_catalog_keeps_events_keys_and_objects() {
     send(&fleet.nodes[0], 0).await;
     archived(&fleet.nodes[0]).await;
     for index in 0..3 {
+        if index == 2 {
+            let cluster = fleet.nodes[0].client().await.cluster();
+            assert_refused(
+                cluster.set_shards(5).await,
+                Code::Unavailable,
+                "upgrade or remove node",
+            );
+        }
         restart(&mut fleet, index, &mut batches, |node| {
             node.binary = binary();
         })
@@ -80,6 +88,12 @@ async fn upgrade_with_the_clusters_catalog_keeps_events_keys_and_objects() {
             assert_eq!(node.get("/v1/status").status, 401);
         }
     }
+    fleet.nodes[0].cli(&["cluster", "shards", "6"], 0);
+    fleet.nodes[0].cli(&["cluster", "spread", "default", "3"], 0);
+    for batch in 0..=batches {
+        send(&fleet.nodes[1], batch).await;
+    }
+    assert_stored_once(&fleet.nodes[2], batches + 1).await;
 }
 
 /// Checks the nodes' versions, in ascending order, and the minimum, in every form of the status.
@@ -152,7 +166,7 @@ mod long {
 
         restart(&mut fleet, 1, &mut batches, upgrade).await;
         let version = answered(put).await;
-        assert_versions(&fleet.nodes[0], [RELEASE; 3], "0.1.2");
+        assert_versions(&fleet.nodes[0], [RELEASE; 3], "0.1.3");
         for node in &fleet.nodes {
             let stored = node
                 .client()
@@ -180,7 +194,7 @@ mod long {
         assert_contains(&node.log(), "needs Watershed 0.1.2 or later");
         node.set("data_dir", &empty);
         node.start();
-        node.logged("runs release 0.1.0, but the cluster's minimum version is 0.1.2")
+        node.logged("runs release 0.1.0, but the cluster's minimum version is 0.1.3")
             .await;
     }
 

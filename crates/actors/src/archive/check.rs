@@ -13,13 +13,14 @@ use watershed_schema::Seq;
 
 use super::ArchiveError;
 use crate::shard::ShardHandle;
+use crate::shards::Shards;
 use crate::storage::{LakeState, Storage};
 
 /// The lake together with the shards that it is checked against.
 #[derive(Clone)]
 pub(crate) struct LakeCheck {
     pub(super) lake: Arc<Lake>,
-    pub(super) shards: Vec<ShardHandle>,
+    pub(super) shards: Shards,
     pub(super) storage: Storage,
     pub(super) claimant: Claimant,
 }
@@ -48,6 +49,7 @@ impl LakeCheck {
         self.lake.prepare().await?;
         let archived: Vec<Seq> = self
             .shards
+            .all()
             .iter()
             .map(|shard| shard.positions().archived())
             .collect();
@@ -57,11 +59,12 @@ impl LakeCheck {
         let watermark = |shard: &ShardHandle| archived_below(&pinned.watermark, shard.id());
         try_join_all(
             self.shards
+                .all()
                 .iter()
                 .map(|shard| not_ahead(shard, watermark(shard))),
         )
         .await?;
-        for (shard, archived) in self.shards.iter().zip(archived) {
+        for (shard, archived) in self.shards.all().iter().zip(archived) {
             if watermark(shard) < archived {
                 return Err(ArchiveError::LakeBehind {
                     shard: shard.id(),

@@ -1,14 +1,14 @@
 //! Commits the staged ranges of all shards as one snapshot, then records that in the shards' logs.
 
-use futures::future::join_all;
 use uuid::Uuid;
 use watershed_lake::integrity::archived_below;
 use watershed_lake::{
     CommitRequest, Committed, Lake, Pinned, Staged, StagedRange, Watermark, steps,
 };
-use watershed_schema::{Epoch, Positions};
+use watershed_schema::Epoch;
 
 use super::check::LakeCheck;
+use super::waiting::Waiting;
 use super::{ArchiveError, stage};
 use crate::background;
 use crate::replica::StagedFiles;
@@ -24,39 +24,6 @@ pub(super) async fn recover(shards: &[ShardHandle], lake: &Lake) -> Result<(), A
         record_archived(shard, &watermark).await?;
     }
     Ok(())
-}
-
-/// A shard's unarchived ranges, as its leader reports them.
-pub(super) struct Waiting {
-    pub(super) shard: ShardHandle,
-    pub(super) positions: Positions,
-    pub(super) ranges: Vec<StagedFiles>,
-}
-
-impl Waiting {
-    /// Asks all shards. One without a leader is an error, but does not hold up the others.
-    pub(super) async fn of(shards: &[ShardHandle]) -> (Vec<Self>, Result<(), ArchiveError>) {
-        let (mut all, mut result) = (Vec::new(), Ok(()));
-        let reports = join_all(Vec::from_iter(shards.iter().map(ShardHandle::staged))).await;
-        for (shard, report) in shards.iter().cloned().zip(reports) {
-            match report {
-                Ok((positions, ranges)) => all.push(Self {
-                    shard,
-                    positions,
-                    ranges,
-                }),
-                Err(error) => result = Err(error.into()),
-            }
-        }
-        (all, result)
-    }
-
-    pub(super) fn unstaged(&self) -> u64 {
-        self.positions
-            .tail()
-            .0
-            .saturating_sub(self.positions.staged().0)
-    }
 }
 
 /// Commits every staged range: in one commit, unless there are too many files or `lake.own_tables`
@@ -109,12 +76,17 @@ pub(super) async fn commit(
         fail::fail_point!("archive::before_archived");
         tracing::debug!(snapshot, ranges, "committed");
     }
-    for Waiting { shard, .. } in shards {
-        if record_archived(shard, &watermark).await? {
-            fail::fail_point!("archive::after_archived");
+    let is_behind =
+        |of: &&Waiting| archived_below(&watermark, of.shard.id()) > of.positions.archived();
+    let mut result = Ok(count);
+    for Waiting { shard, .. } in shards.iter().filter(is_behind) {
+        match record_archived(shard, &watermark).await {
+            Ok(true) => fail::fail_point!("archive::after_archived"),
+            Ok(false) => {}
+            Err(error) => result = Err(error),
         }
     }
-    Ok(count)
+    result
 }
 
 /// Splits ranges into consecutive commits.

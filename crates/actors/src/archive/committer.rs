@@ -291,7 +291,7 @@ impl ArchiverHandle {
     /// The current end of each shard.
     async fn tails(&self) -> Result<BTreeMap<ShardId, Seq>, MaintenanceError> {
         let mut tails = BTreeMap::new();
-        for shard in &self.shards {
+        for shard in self.shards.all() {
             let now = shard.read_index().await;
             let now = now.map_err(|error| {
                 MaintenanceError::Failed(format!(
@@ -335,7 +335,7 @@ impl ArchiverHandle {
         refused: &[String],
     ) -> Result<(), MaintenanceError> {
         for (shard, tail) in wanted {
-            let handle = &self.shards[usize::from(shard.0)];
+            let handle = self.shards.get(*shard);
             let now = handle.read_index().await.map(|now| now.archived()).ok();
             if now.is_none_or(|archived| archived < *tail) {
                 let at = now.map_or_else(|| "unknown".to_owned(), |seq| seq.to_string());

@@ -73,7 +73,7 @@ impl Archiver {
             .await?;
         // A dead letter exists once its run is staged, but can be replayed only after that run is committed.
         let _turn = self.maintenance.commits.lock().await;
-        let (waiting, answered) = commit::Waiting::of(&self.shards).await;
+        let (waiting, answered) = super::Waiting::of(self.shards.all()).await;
         answered?;
         let pinned = self.check.run().await?;
         commit::commit(&self.check, pinned, &waiting, Vec::new(), self.epoch()).await?;
@@ -149,7 +149,7 @@ impl Archiver {
             ..UpkeepStep::default()
         };
         let mut steps = Vec::new();
-        for shard in &self.shards {
+        for shard in self.shards.all() {
             if let Err(error) = self.forget_of(shard, delete_filter, &mut done).await {
                 let failed = format!(
                     "shard {}: rows in its dead letters may remain, delete again: {error}",
@@ -191,7 +191,7 @@ impl Archiver {
         &self,
         names: Option<&[String]>,
     ) -> Result<(Vec<Found>, Vec<String>), ArchiveError> {
-        let mut found = of_all(&self.shards).await?;
+        let mut found = of_all(self.shards.all()).await?;
         let Some(names) = names else {
             return Ok((found, Vec::new()));
         };

@@ -11,7 +11,7 @@ use futures::future::join_all;
 use watershed_lake::{Pinned, Rows, StagedRange};
 use watershed_schema::{Seq, ShardId};
 
-use super::commit::Waiting;
+use super::waiting::Waiting;
 use super::{ArchiveError, Archiver, Due, TICK, stage};
 use crate::replica::StagedFiles;
 use crate::shard::ShardHandle;
@@ -123,7 +123,7 @@ impl Archiver {
                     files: files.reservation().into(),
                     dead_letter: None,
                 };
-                reserve(self.shards[usize::from(run.shard.0)].clone(), range)
+                reserve(self.shards.get(run.shard).clone(), range)
             };
             if join_all(Vec::from_iter(bounds.iter().map(reserve)))
                 .await

@@ -84,7 +84,7 @@ impl LakeCheck {
     }
 
     fn replicas(&self) -> impl Iterator<Item = Replica> {
-        self.shards.iter().filter_map(ShardHandle::replica)
+        self.shards.all().iter().filter_map(ShardHandle::replica)
     }
 
     /// Checks the files of the events that are due to be trimmed now or within `ahead`.

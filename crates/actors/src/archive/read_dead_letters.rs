@@ -13,7 +13,7 @@ use crate::shard::ShardHandle;
 impl ArchiverHandle {
     /// The dead letters of all shards.
     pub(crate) async fn dead_letters(&self) -> Result<Vec<DeadLetter>, ArchiveError> {
-        Ok(dead_letters::of_all(&self.shards)
+        Ok(dead_letters::of_all(self.shards.all())
             .await?
             .into_iter()
             .map(|(_, dead_letter)| dead_letter)
@@ -25,7 +25,7 @@ impl ArchiverHandle {
         &self,
         name: &str,
     ) -> Result<Option<(DeadLetter, Rows)>, ArchiveError> {
-        let Some((_, dead_letter)) = dead_letters::of_all(&self.shards)
+        let Some((_, dead_letter)) = dead_letters::of_all(self.shards.all())
             .await?
             .into_iter()
             .find(|(_, dead_letter)| dead_letter.name == name)
@@ -41,7 +41,7 @@ impl ArchiverHandle {
         &self,
         filter: &PeerDeleteFilter,
     ) -> Result<u64, ArchiveError> {
-        let all = dead_letters::of_all(&self.shards).await?;
+        let all = dead_letters::of_all(self.shards.all()).await?;
         if all.is_empty() {
             return Ok(0);
         }
@@ -59,6 +59,7 @@ impl ArchiverHandle {
     /// The number of dead letters in this node's replicas.
     pub(crate) fn dead_letter_count(&self) -> usize {
         self.shards
+            .all()
             .iter()
             .filter_map(ShardHandle::replica)
             .map(|replica| replica.dead_letters().len())
@@ -73,7 +74,7 @@ impl ArchiverHandle {
         from: Seq,
         to: Seq,
     ) -> Result<Vec<(Seq, Seq)>, ArchiveError> {
-        let shard = &self.shards[usize::from(shard.0)];
+        let shard = self.shards.get(shard);
         let mut runs = Vec::new();
         for dead_letter in known(shard)
             .await?

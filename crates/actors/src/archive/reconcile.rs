@@ -29,7 +29,7 @@ pub(crate) async fn replace_lost_shards(
     let shards: Vec<ShardId> = control
         .view()
         .shards_of(me)
-        .filter(|shard| control.holds_alone(*shard))
+        .filter(|shard| shard.0 < control.view().routing.shards() && control.holds_alone(*shard))
         .collect();
     for shard in shards {
         let file = shard_file(&settings.data_dir, shard);
@@ -126,7 +126,7 @@ impl LakeCheck {
         self.lake.prepare().await?;
         self.lake.take_over(&self.claimant.owner).await?;
         self.lake.drop_missing_files(epoch).await?;
-        for shard in &self.shards {
+        for shard in self.shards.all() {
             let positions = shard.read_index().await?;
             let watermark = archived_below(&self.lake.watermark().await?, shard.id());
             if watermark > positions.staged() {

@@ -45,7 +45,7 @@ impl Archiver {
         }
         let is_waiting =
             |shard: &&ShardHandle| shard.positions().archived() < shard.positions().tail();
-        let shards = self.shards.iter().filter(is_waiting).count().max(1);
+        let shards = self.shards.all().iter().filter(is_waiting).count().max(1);
         let free = usize::try_from(space.available_bytes()).unwrap_or(usize::MAX);
         Due {
             bytes: (free / 3 / shards).min(self.due.bytes).max(1),

@@ -9,8 +9,8 @@ use watershed_cluster::{Accepted, Group, RaftCall, Refusal};
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::peer_refusal::Reason;
 use watershed_schema::proto::{
-    JoinNode, PeerAnswer, PeerAppend, PeerMaintenance, PeerMerge, PeerPositions, PeerPropose,
-    PeerRefusal, PeerScan, PeerTail, PeerTransfer, PeerVoters,
+    JoinNode, PeerAnswer, PeerAppend, PeerFence, PeerMaintenance, PeerMerge, PeerPositions,
+    PeerPropose, PeerRefusal, PeerScan, PeerTail, PeerTransfer, PeerVoters,
 };
 use watershed_schema::{EntryKind, EventBatch, GroupId, NodeId, Seq};
 
@@ -19,7 +19,7 @@ use super::refusal::{
     absent, busy, invalid, of_append, of_group, of_maintenance, of_read, refusal,
 };
 use crate::archive::ArchiverHandle;
-use crate::replica::Replica;
+use crate::replica::{Piece, Replica};
 use crate::shard::wire;
 use crate::{GatewayError, Method, members, status};
 
@@ -66,6 +66,7 @@ impl Gateway {
     async fn dispatch(&self, method: Method, group: GroupId, body: Bytes) -> PeerAnswer {
         let done = match method {
             Method::Append => self.append(group, body).await,
+            Method::Fence => self.fence(group, body).await,
             Method::ReadIndex => self.read_index(group).await,
             Method::Propose => self.propose(group, body).await,
             Method::Voters => self.voters(group, body).await,
@@ -83,18 +84,24 @@ impl Gateway {
             Method::RecentIds => self.recent_ids(group).await,
             // The controller gives no work to a node that reports no replicas.
             Method::Replicas if self.local.is_stopping() => Ok(PeerAnswer::default()),
-            Method::Replicas => Ok(PeerAnswer {
-                replicas: status::replicas(&self.local),
-                shards: self.control().map_or(0, |control| {
-                    u32::try_from(control.view().shards.len()).unwrap_or(0)
-                }),
-                ..PeerAnswer::default()
-            }),
+            Method::Replicas => Ok(self.report()),
         };
         done.unwrap_or_else(|refusal| PeerAnswer {
             refusal: Some(refusal),
             ..PeerAnswer::default()
         })
+    }
+
+    fn report(&self) -> PeerAnswer {
+        let routing = self
+            .control()
+            .map(|control| Arc::clone(&control.view().routing));
+        let routing = routing.unwrap_or_default();
+        PeerAnswer {
+            shards: routing.shards().into(),
+            shard_counts: routing.shard_counts().map(u32::from).collect(),
+            ..status::report(&self.local)
+        }
     }
 
     /// A group of this node.
@@ -132,18 +139,25 @@ impl Gateway {
             .budget()
             .admit(body.len())
             .map_err(|full| busy(full.to_string(), full.retry_after))?;
-        let sealed = PeerAppend::decode(body)
-            .map_err(invalid)?
-            .batch
-            .unwrap_or_default();
-        let batch = EventBatch::open(&sealed).map_err(invalid)?;
-        let appended = replica
-            .append_in_contact(Arc::new(batch), Arc::new(permit))
-            .await
-            .map_err(of_append)?;
+        let PeerAppend { batch, generation } = PeerAppend::decode(body).map_err(invalid)?;
+        let piece = Piece {
+            batch: Arc::new(EventBatch::open(&batch.unwrap_or_default()).map_err(invalid)?),
+            generation,
+            permit: Arc::new(permit),
+        };
+        let appended = replica.append(piece).await.map_err(of_append)?;
         Ok(PeerAnswer {
             events: appended.events,
             duplicates: appended.duplicates,
+            ..PeerAnswer::default()
+        })
+    }
+
+    async fn fence(&self, group: GroupId, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {
+        let fence = PeerFence::decode(body).map_err(invalid)?;
+        let fenced = self.leading(group)?.fence(&fence).await;
+        Ok(PeerAnswer {
+            fenced: Some(fenced.map_err(of_append)?),
             ..PeerAnswer::default()
         })
     }
@@ -166,7 +180,7 @@ impl Gateway {
                 tail_seq,
                 ..PeerPositions::default()
             }),
-            spread_tenants: self.control().map(|control| control.spread_tenants()),
+            routing_size: self.control().map(|control| control.view().routing.size()),
             ..PeerAnswer::default()
         })
     }
@@ -301,7 +315,10 @@ impl Gateway {
         drop(
             tokio::time::timeout(
                 wait,
-                watch.wait_for(|now| now.tail() > Seq(requested.after_seq)),
+                watch.wait_for(|now| {
+                    now.tail() > Seq(requested.after_seq)
+                        || now.generation() > requested.after_generation
+                }),
             )
             .await,
         );

@@ -54,6 +54,7 @@ pub(super) fn of_group(error: GroupError) -> PeerRefusal {
         | GroupError::Unresponsive { .. }
         | GroupError::DiskStalled
         | GroupError::CatchingUp
+        | GroupError::HasLeader
         | GroupError::MembershipBusy => Reason::Busy,
     };
     PeerRefusal {
@@ -76,6 +77,10 @@ pub(super) fn of_append(error: AppendError) -> PeerRefusal {
             leader: leader.map_or(0, |leader| leader.0),
             ..refusal(Reason::NotLeader, refused.text)
         },
+        AppendError::Rerouted { generation, .. } => PeerRefusal {
+            generation,
+            ..refusal(Reason::Rerouted, refused.text)
+        },
         AppendError::Stopped { .. } => refusal(Reason::Stopped, refused.text),
         AppendError::Unknown { .. } => refused,
     }
@@ -86,7 +91,7 @@ pub(super) fn of_read(error: ReadError) -> PeerRefusal {
         ReadError::Trimmed { .. } => Reason::Trimmed,
         ReadError::NoLeader(_) => Reason::NotLeader,
         ReadError::Refused(_) => Reason::Invalid,
-        ReadError::Hot(_) => Reason::Unknown,
+        ReadError::Hot(_) | ReadError::Rerouted => Reason::Unknown,
         ReadError::Stopped => Reason::Stopped,
     };
     let first_seq = if let ReadError::Trimmed { first } = error {

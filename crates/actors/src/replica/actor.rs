@@ -4,6 +4,7 @@
 //!
 //! Appends that arrive meanwhile are joined into the next entry (group commit). Retries are recognised
 //! against applied ids only, so after a failed proposal the actor confirms its leadership first.
+//! [Fences](super::fences) take the same path, so that no append is checked before one and logged after it.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -13,24 +14,22 @@ use prost::Message as _;
 use ractor::{Actor, ActorProcessingErr, ActorRef, RpcReplyPort};
 use watershed_cluster::{Group, GroupError};
 use watershed_schema::limits::ENTRY_COALESCED_BYTES_MAX;
-use watershed_schema::{EntryKind, EventBatch, NodeId, ShardId, Term, proto};
+use watershed_schema::{EntryKind, NodeId, ShardId, Term, proto};
 use watershed_supervision::essential;
 
 use super::dedupe::{Dedupe, tick_interval};
 use super::error::AppendError;
 use super::machine::{Committed, Hashed, hashed};
-use super::types::Appended;
+use super::types::{Appended, Piece};
 use crate::Permit;
 
-type Reply = RpcReplyPort<Result<Appended, AppendError>>;
+pub(crate) type Reply = RpcReplyPort<Result<Appended, AppendError>>;
 
 pub(crate) enum ShardMessage {
     /// Events to commit.
-    Append {
-        batch: Arc<EventBatch>,
-        permit: Arc<Permit>,
-        reply: Reply,
-    },
+    Append(Piece, Reply),
+    /// Answered when the log has a fence of this generation or a later one.
+    Fence(u64, Reply),
     /// Leadership was confirmed: everything older than this term is applied.
     Ready(Term),
     /// Another node leads: appends that waited for the election must go there.
@@ -48,11 +47,11 @@ pub(crate) enum ShardMessage {
 
 impl ractor::Message for ShardMessage {}
 
-/// An append whose events are in the entry in flight.
+/// A request that waits for the entry in flight.
 pub(crate) struct Waiting {
     appended: Appended,
     reply: Reply,
-    _permit: Arc<Permit>,
+    _permit: Option<Arc<Permit>>,
 }
 
 #[derive(PartialEq)]
@@ -73,7 +72,8 @@ pub(crate) struct ShardState {
     /// The last in which leadership was confirmed. In a later one, what is applied here may lack what others committed
     /// between: a retry of that would not be recognised.
     term: Term,
-    pending: Vec<(Arc<EventBatch>, Arc<Permit>, Reply)>,
+    pending: Vec<(Piece, Reply)>,
+    fences: Vec<(u64, Reply)>,
     accepts_writes: Box<dyn Fn() -> bool + Send + Sync>,
     /// The term in which this node led and accepted writes at the last tick, if it did.
     served_in: Option<Term>,
@@ -112,6 +112,7 @@ impl Actor for ShardActor {
             phase: Phase::Confirming,
             term: Term(0),
             pending: Vec::new(),
+            fences: Vec::new(),
             accepts_writes,
             served_in: None,
         };
@@ -128,11 +129,14 @@ impl Actor for ShardActor {
     ) -> Result<(), ActorProcessingErr> {
         watershed_supervision::inject("shard");
         match message {
-            ShardMessage::Append {
-                batch,
-                permit,
-                reply,
-            } => state.admit(batch, permit, reply),
+            ShardMessage::Append(piece, reply) => {
+                state.pending.push((piece, reply));
+                state.refuse_if_led_elsewhere();
+            }
+            ShardMessage::Fence(generation, reply) => {
+                state.fences.push((generation, reply));
+                state.refuse_if_led_elsewhere();
+            }
             ShardMessage::Ready(term) => (state.phase, state.term) = (Phase::Idle, term),
             ShardMessage::Elsewhere => state.refuse_all(),
             ShardMessage::NotReady => {
@@ -196,10 +200,9 @@ impl ShardState {
         tokio::spawn(async move { drop(group.propose(EntryKind::Archived, payload).await) });
     }
 
-    /// Refuses an append at once while another node leads. A leader that has only just been
+    /// Refuses requests at once while another node leads. A leader that has only just been
     /// elected confirms that first.
-    fn admit(&mut self, batch: Arc<EventBatch>, permit: Arc<Permit>, reply: Reply) {
-        self.pending.push((batch, permit, reply));
+    fn refuse_if_led_elsewhere(&mut self) {
         if self.phase == Phase::Confirming
             && self.group.leader().is_some_and(|leader| leader != self.me)
         {
@@ -212,12 +215,16 @@ impl ShardState {
             shard: self.id,
             leader: self.group.leader().filter(|leader| *leader != self.me),
         };
-        for (_, _, reply) in self.pending.drain(..) {
+        let appends = self.pending.drain(..).map(|(_, reply)| reply);
+        for reply in appends.chain(self.fences.drain(..).map(|(_, reply)| reply)) {
             drop(reply.send(Err(refused.clone())));
         }
     }
 
     fn propose_next(&mut self, myself: ActorRef<ShardMessage>) {
+        if self.phase == Phase::Idle {
+            self.fence(&myself);
+        }
         while self.phase == Phase::Idle && !self.pending.is_empty() {
             let (batches, mut waiting) = self.take_entry();
             if acknowledges_early() {
@@ -226,10 +233,49 @@ impl ShardState {
             if batches.is_empty() {
                 acknowledge(waiting);
             } else {
-                self.phase = Phase::Proposing;
-                self.propose(batches, waiting, myself.clone());
+                let committed = Arc::clone(&self.committed);
+                let payload = move || {
+                    let append = proto::LogAppend {
+                        batches: batches.iter().map(|(batch, _)| batch.seal()).collect(),
+                    };
+                    let payload = Bytes::from(append.encode_to_vec());
+                    committed.remember(payload.clone(), batches);
+                    payload
+                };
+                self.propose(EntryKind::Append, payload, waiting, myself.clone());
             }
         }
+    }
+
+    /// Refuses appends of earlier generations, and proposes a fence if a request has a later one.
+    fn fence(&mut self, myself: &ActorRef<ShardMessage>) {
+        let positions = self.committed.state().positions;
+        let (shard, generation) = (self.id, positions.generation());
+        let is_outdated = |(piece, _): &mut (Piece, Reply)| piece.generation < generation;
+        for (_, reply) in self.pending.extract_if(.., is_outdated) {
+            drop(reply.send(Err(AppendError::Rerouted { shard, generation })));
+        }
+        let of_appends = self.pending.iter().map(|(piece, _)| piece.generation);
+        let wanted = of_appends
+            .chain(self.fences.iter().map(|(wanted, _)| *wanted))
+            .max();
+        let waiting = self.fences.drain(..).map(|(_, reply)| Waiting {
+            appended: Appended::default(),
+            reply,
+            _permit: None,
+        });
+        let waiting = waiting.collect();
+        let Some(fence_generation) = wanted.filter(|wanted| *wanted > generation) else {
+            return acknowledge(waiting);
+        };
+        fail::fail_point!("routing::before_fence");
+        let fence = proto::Archived {
+            to_seq_exclusive: positions.archived().0,
+            fence_generation,
+            ..proto::Archived::default()
+        };
+        let payload = move || fence.encode_to_vec().into();
+        self.propose(EntryKind::Archived, payload, waiting, myself.clone());
     }
 
     /// The next entry: waiting batches without what is committed already, up to the entry's size.
@@ -237,7 +283,7 @@ impl ShardState {
         let (mut batches, mut waiting, mut mine) = (Vec::new(), Vec::new(), HashSet::new());
         let taken = self.fitting();
         let state = self.committed.state();
-        for (batch, permit, reply) in self.pending.drain(..taken) {
+        for (Piece { batch, permit, .. }, reply) in self.pending.drain(..taken) {
             let (batch, ids) = hashed(batch);
             let new =
                 |index: &usize| is_new(&state.dedupe, ids[*index]) && mine.insert(ids[*index]);
@@ -249,7 +295,7 @@ impl ShardState {
             waiting.push(Waiting {
                 appended,
                 reply,
-                _permit: permit,
+                _permit: Some(permit),
             });
             if fresh.len() == ids.len() {
                 batches.push((batch, ids));
@@ -263,25 +309,25 @@ impl ShardState {
     /// The number of waiting batches that fit into one entry; at least one.
     fn fitting(&self) -> usize {
         let mut bytes = 0;
-        let fits = |(batch, _, _): &&(Arc<EventBatch>, Arc<Permit>, Reply)| {
-            bytes += batch.body().len();
+        let fits = |(piece, _): &&(Piece, Reply)| {
+            bytes += piece.batch.body().len();
             bytes <= ENTRY_COALESCED_BYTES_MAX
         };
         self.pending.iter().take_while(fits).count().max(1)
     }
 
-    fn propose(&self, batches: Vec<Hashed>, waiting: Vec<Waiting>, myself: ActorRef<ShardMessage>) {
-        let (group, committed, term) = (self.group.clone(), Arc::clone(&self.committed), self.term);
+    /// The payload is encoded outside the actor.
+    fn propose(
+        &mut self,
+        kind: EntryKind,
+        payload: impl FnOnce() -> Bytes + Send + 'static,
+        waiting: Vec<Waiting>,
+        myself: ActorRef<ShardMessage>,
+    ) {
+        self.phase = Phase::Proposing;
+        let (group, term) = (self.group.clone(), self.term);
         tokio::spawn(essential("shard", async move {
-            let append = proto::LogAppend {
-                batches: batches.iter().map(|(batch, _)| batch.seal()).collect(),
-            };
-            let payload = Bytes::from(append.encode_to_vec());
-            committed.remember(payload.clone(), batches);
-            let result = group
-                .propose_in(term, EntryKind::Append, payload)
-                .await
-                .map(drop);
+            let result = group.propose_in(term, kind, payload()).await.map(drop);
             drop(myself.cast(ShardMessage::Proposed { waiting, result }));
         }));
     }

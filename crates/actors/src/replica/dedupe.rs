@@ -16,6 +16,7 @@ use watershed_schema::limits::DEDUPE_IDS_MAX;
 use watershed_schema::proto::{Erasure, RecentIds};
 use watershed_schema::{Lsn, Seq};
 
+use super::fences::Fences;
 pub(crate) use owner::Owner;
 
 /// The time for which an id is remembered. It is forgotten within two more ticks.
@@ -246,6 +247,7 @@ impl Dedupe {
             keys: keys.into_flattened().into(),
             owners: owners.into(),
             ticks: ticks.map(|(_, end)| end.0).collect(),
+            fences: Vec::new(),
         }
     }
 
@@ -253,6 +255,7 @@ impl Dedupe {
     pub(crate) fn for_backup(ids: &RecentIds, end: Seq) -> RecentIds {
         RecentIds {
             ticks: Vec::new(),
+            fences: Fences(ids.fences.clone()).before(end).0,
             ..Self::import(ids, end).export(Lsn(0), end, u64::MAX)
         }
     }

@@ -44,6 +44,14 @@ pub enum AppendError {
         /// When to come back.
         retry_after: Duration,
     },
+    /// The routing has changed since the shard was chosen; nothing was written.
+    #[error("shard {shard}: the routing has changed, and this node has not learned how yet")]
+    Rerouted {
+        /// The shard.
+        shard: ShardId,
+        /// The generation that it demands.
+        generation: u64,
+    },
     /// The shard stops; nothing was written.
     #[error("shard {shard} is stopping")]
     Stopped {
@@ -75,6 +83,9 @@ pub enum ReadError {
     /// The node with the events refused the request; reading them in pages may still work.
     #[error("refused: {0}")]
     Refused(String),
+    /// The tenant's shards have changed; a stream must choose them again.
+    #[error("the tenant's shards have changed")]
+    Rerouted,
     /// The file.
     #[error(transparent)]
     Hot(HotError),

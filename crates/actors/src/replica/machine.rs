@@ -18,6 +18,7 @@ use watershed_schema::{EntryKind, EventBatch, Lsn, Positions, Seq, proto};
 
 use super::ages::Ages;
 use super::dedupe::{Dedupe, ID_BYTES_MAX, Owner};
+use super::fences::Fences;
 use super::horizon::Horizon;
 use super::recent::Recent;
 use super::types::{Erased, StagedFiles};
@@ -45,6 +46,7 @@ pub(crate) struct State {
     pub(crate) positions: Positions,
     pub(crate) recent: Recent,
     pub(crate) dedupe: Dedupe,
+    pub(crate) fences: Fences,
     pub(crate) staged: VecDeque<StagedFiles>,
     /// The dead letters, in order. Shared with the marks of earlier positions.
     pub(crate) dead_letters: Arc<Vec<DeadLetter>>,
@@ -79,6 +81,7 @@ impl State {
             positions: Positions::default(),
             recent: Recent::default(),
             dedupe: Dedupe::default(),
+            fences: Fences::default(),
             staged: VecDeque::new(),
             dead_letters: Arc::default(),
             ages: Ages::default(),
@@ -89,6 +92,14 @@ impl State {
             no_files: Arc::default(),
             floor: Seq::default(),
             backlog: Share::new(backlog),
+        }
+    }
+
+    /// The newest `count_max` ids before `end`, with the ticks up to the entry `at` and the fences.
+    pub(crate) fn recent_ids(&self, at: Lsn, end: Seq, count_max: u64) -> proto::RecentIds {
+        proto::RecentIds {
+            fences: self.fences.before(end).0,
+            ..self.dedupe.export(at, end, count_max)
         }
     }
 
@@ -236,7 +247,7 @@ impl StateMachine for ShardMachine {
             staged_seq,
             // The entry that expired them comes later, but the events are purged with this snapshot.
             expired_seq: state.positions.expired().min(tail).0,
-            ids: Some(state.dedupe.export(at, tail, ids_max)),
+            ids: Some(state.recent_ids(at, tail, ids_max)),
             lake_change: Some(state.lake_change.into()),
             horizon: Some(horizon.0),
             ..proto::ShardSnapshot::default()
@@ -273,7 +284,11 @@ impl StateMachine for ShardMachine {
             .map_or_else(|| Horizon::unknown(first), Horizon);
         state.mark(Lsn(0));
         match &snapshot.ids {
-            Some(ids) => state.dedupe = Dedupe::import(ids, state.positions.tail()),
+            Some(ids) => {
+                state.dedupe = Dedupe::import(ids, state.positions.tail());
+                state.fences = Fences(ids.fences.clone());
+                state.positions.fence(state.fences.generation());
+            }
             None => {
                 let saved = crate::store::saved_ids(&self.store)?;
                 let mut placed: Vec<_> = (Seq::FIRST.0..first.0).rev().zip(saved).collect();
@@ -418,6 +433,9 @@ impl ShardMachine {
             state.let_go_of_files(to);
             state.mark(lsn);
         }
+        let tail = state.positions.tail();
+        state.fences.add(archived.fence_generation, tail);
+        state.positions.fence(archived.fence_generation);
         if archived.is_tick {
             state.dedupe.tick(lsn);
         }
@@ -426,7 +444,7 @@ impl ShardMachine {
             state.note_lake_change(lsn, below);
         }
         if let Some(erasure) = &archived.erasure {
-            let (below, tail) = (state.positions.archived(), state.positions.tail());
+            let below = state.positions.archived();
             state.dedupe.erase(erasure, below);
             state.erased = Erased { lsn, below };
             state.ages.push_erasure(lsn, tail);

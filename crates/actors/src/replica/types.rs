@@ -6,6 +6,8 @@ use watershed_lake::{Staged, StagedFile};
 use watershed_schema::proto::DeadLetter;
 use watershed_schema::{EventBatch, Lsn, Seq, proto};
 
+use crate::Permit;
+
 /// A range whose rows are in data files that no snapshot names yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct StagedFiles {
@@ -24,6 +26,14 @@ pub struct Appended {
     pub events: u64,
     /// Events that were here already.
     pub duplicates: u64,
+}
+
+/// Events for a shard, and the generation of the routing that chose it.
+#[derive(Clone)]
+pub(crate) struct Piece {
+    pub(crate) batch: Arc<EventBatch>,
+    pub(crate) generation: u64,
+    pub(crate) permit: Arc<Permit>,
 }
 
 /// Committed events, in order.

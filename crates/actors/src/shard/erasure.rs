@@ -14,7 +14,7 @@ use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::time::Instant;
-use watershed_cluster::{GroupError, Ring};
+use watershed_cluster::GroupError;
 use watershed_schema::proto::{Archived, Erasure};
 use watershed_schema::{EntryKind, NodeId, TenantId, actor_hash};
 
@@ -122,8 +122,7 @@ impl ShardHandle {
     }
 
     fn may_hold(&self, tenant: &TenantId) -> bool {
-        let view = self.route().view();
-        let ring = Ring::new(u16::try_from(view.shards.len()).unwrap_or(u16::MAX));
-        view.spread.contains(tenant) || ring.query_shards(tenant, None).contains(&self.id())
+        let shards = self.route().view().routing.query_shards(tenant, None);
+        shards.contains(&self.id())
     }
 }

@@ -14,21 +14,20 @@ use watershed_cluster::GroupError;
 use watershed_hot::ScanRequest;
 use watershed_schema::proto::peer_refusal::Reason;
 use watershed_schema::proto::{
-    BatchHeader, DeadLetter, PeerAnswer, PeerAppend, PeerPage, PeerPositions, PeerTail,
+    BatchHeader, DeadLetter, PeerAnswer, PeerPage, PeerPositions, PeerTail,
 };
-use watershed_schema::{EntryKind, EventBatch, NodeId, Positions, Seq, ShardId, proto};
+use watershed_schema::{EntryKind, NodeId, Positions, Seq, ShardId, proto};
 
+use super::append::KnownFences;
 use super::coverage::LakeChange;
 use super::erasure::Lease;
 use super::mirror::Mirror;
 use super::wire;
+use crate::Method;
 use crate::replica::dedupe::Dedupe;
 use crate::replica::machine::ACCEPTED;
-use crate::replica::{
-    APPEND_DEADLINE, AppendError, Appended, Page, READ_DEADLINE, ReadError, Replica, StagedFiles,
-};
+use crate::replica::{Page, READ_DEADLINE, ReadError, Replica, StagedFiles};
 use crate::route::{RequestError, Route, propose};
-use crate::{Method, Permit};
 
 /// Longest wait of a poll for new events.
 const TAIL_WAIT: Duration = Duration::from_secs(2);
@@ -41,6 +40,7 @@ pub struct ShardHandle {
     route: Arc<Route>,
     mirror: Arc<Mirror>,
     pub(super) lease: Arc<Lease>,
+    pub(super) fences: Arc<KnownFences>,
     pub(super) lake_change: Arc<Mutex<LakeChange>>,
 }
 
@@ -57,6 +57,7 @@ impl ShardHandle {
             route: Arc::new(route),
             mirror: Mirror::new(),
             lease: Arc::default(),
+            fences: Arc::default(),
             lake_change: Arc::default(),
         }
     }
@@ -106,119 +107,6 @@ impl ShardHandle {
             let shard = shard.clone();
             async move { shard.tail_elsewhere(after).await }
         })
-    }
-
-    /// Appends on the leader, wherever it is; returns when the events are committed.
-    ///
-    /// # Errors
-    /// [`AppendError`]; only `Unknown` may have written something.
-    pub async fn append(
-        &self,
-        batch: EventBatch,
-        permit: Arc<Permit>,
-    ) -> Result<Appended, AppendError> {
-        let shard = self.id;
-        let batch = Arc::new(batch);
-        let attempt =
-            |leader, left| self.append_at(leader, Arc::clone(&batch), Arc::clone(&permit), left);
-        let no_leader = || AppendError::NotLeader {
-            shard,
-            leader: None,
-        };
-        // After an unknown outcome, too: events that are there already are recognised.
-        let again = |error: &AppendError| {
-            matches!(
-                error,
-                AppendError::NotLeader { .. }
-                    | AppendError::Stopped { .. }
-                    | AppendError::Unknown { .. }
-            )
-        };
-        let is_alone = self.replica().is_some_and(|replica| replica.is_alone());
-        let mut may_be_written = false;
-        let retry = |error: &AppendError| {
-            may_be_written |= matches!(error, AppendError::Unknown { .. });
-            !is_alone && again(error)
-        };
-        let appended = self
-            .route
-            .until_led(APPEND_DEADLINE, no_leader, attempt, retry)
-            .await;
-        appended.map_err(|error| match error {
-            AppendError::Unknown { .. } => error,
-            // The other errors promise that nothing was written.
-            _ if may_be_written => AppendError::Unknown {
-                shard,
-                reason: error.to_string(),
-            },
-            _ => error,
-        })
-    }
-
-    async fn append_at(
-        &self,
-        leader: NodeId,
-        batch: Arc<EventBatch>,
-        permit: Arc<Permit>,
-        left: Duration,
-    ) -> Result<Appended, AppendError> {
-        if leader == self.route.me {
-            let replica = self.replica().ok_or(AppendError::NotLeader {
-                shard: self.id,
-                leader: None,
-            })?;
-            return replica.append_in_contact(batch, permit).await;
-        }
-        let body = Bytes::from(
-            PeerAppend {
-                batch: Some(batch.seal()),
-            }
-            .encode_to_vec(),
-        );
-        let answer = self
-            .route
-            .request(leader, Method::Append, body, left)
-            .await
-            .map_err(|error| self.not_appended(error))?;
-        Ok(Appended {
-            events: answer.events,
-            duplicates: answer.duplicates,
-        })
-    }
-
-    fn not_appended(&self, error: RequestError) -> AppendError {
-        let shard = self.id;
-        let RequestError::Refused(refusal) = error else {
-            let reason = error.to_string();
-            return if error.is_elsewhere() {
-                AppendError::NotLeader {
-                    shard,
-                    leader: None,
-                }
-            } else {
-                AppendError::Unknown { shard, reason }
-            };
-        };
-        let retry_after = Duration::from_millis(refusal.retry_after_ms);
-        match refusal.reason() {
-            Reason::NotLeader => AppendError::NotLeader {
-                shard,
-                leader: Some(NodeId(refusal.leader)).filter(|leader| leader.0 > 0),
-            },
-            Reason::Busy => AppendError::Busy {
-                shard,
-                reason: refusal.text,
-                retry_after,
-            },
-            Reason::DiskFull => AppendError::DiskFull { shard, retry_after },
-            Reason::Stopped => AppendError::Stopped { shard },
-            Reason::Unspecified | Reason::Unknown | Reason::Invalid | Reason::Trimmed => {
-                AppendError::Unknown {
-                    shard,
-                    reason: refusal.text,
-                }
-            }
-        }
     }
 
     /// The positions, confirmed by a quorum: a read up to the tail sees every earlier acknowledged append.
@@ -313,12 +201,13 @@ impl ShardHandle {
         Ok(self.of_leader(requested).await?.page.unwrap_or_default())
     }
 
-    /// The leader's positions, once the tail is beyond `after`.
-    async fn tail_elsewhere(&self, after: Seq) -> Result<Positions, ReadError> {
+    /// The leader's positions, once it has more events or fences than `after`.
+    async fn tail_elsewhere(&self, after: Positions) -> Result<Positions, ReadError> {
         let wait_ms = u32::try_from(TAIL_WAIT.as_millis()).unwrap_or(u32::MAX);
         let body = Bytes::from(
             PeerTail {
-                after_seq: after.0,
+                after_seq: after.tail().0,
+                after_generation: after.generation(),
                 wait_ms,
             }
             .encode_to_vec(),

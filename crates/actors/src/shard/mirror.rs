@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::time::sleep;
-use watershed_schema::{Positions, Seq};
+use watershed_schema::Positions;
 use watershed_supervision::essential;
 
 use crate::replica::ReadError;
@@ -36,7 +36,8 @@ impl Mirror {
     /// News: never back, a deposed leader may know less.
     pub(super) fn update(&self, now: Positions) {
         self.positions.send_if_modified(|known| {
-            let is_news = now.tail() > known.tail() || now.tail() == known.tail() && now != *known;
+            let is_news = (now.tail(), now.generation()) >= (known.tail(), known.generation())
+                && now != *known;
             if is_news {
                 *known = now;
             }
@@ -47,7 +48,7 @@ impl Mirror {
     /// Polls the shard for as long as there is a receiver.
     pub(super) fn watch<F>(
         self: &Arc<Self>,
-        poll: impl Fn(Seq) -> F + Send + Sync + 'static,
+        poll: impl Fn(Positions) -> F + Send + Sync + 'static,
     ) -> watch::Receiver<Positions>
     where
         F: Future<Output = Result<Positions, ReadError>> + Send + 'static,
@@ -62,13 +63,13 @@ impl Mirror {
         receiver
     }
 
-    async fn follow<F>(&self, poll: impl Fn(Seq) -> F)
+    async fn follow<F>(&self, poll: impl Fn(Positions) -> F)
     where
         F: Future<Output = Result<Positions, ReadError>> + Send,
     {
         loop {
             while self.positions.receiver_count() > 0 {
-                match poll(self.positions().tail()).await {
+                match poll(self.positions()).await {
                     Ok(now) => self.update(now),
                     Err(_again) => sleep(AFTER_AN_ERROR).await,
                 }

@@ -14,6 +14,7 @@ pub(crate) fn positions(now: &Positions) -> proto::PeerPositions {
         staged_seq: now.staged().0,
         tail_seq: now.tail().0,
         expired_seq: now.expired().0,
+        generation: now.generation(),
     }
 }
 
@@ -25,6 +26,7 @@ pub(crate) fn positions_of(reported: &proto::PeerPositions) -> Option<Positions>
         staged_seq,
         tail_seq,
         expired_seq,
+        generation,
     } = reported;
     let in_order = [
         Seq::FIRST.0,
@@ -41,6 +43,7 @@ pub(crate) fn positions_of(reported: &proto::PeerPositions) -> Option<Positions>
         positions.set_archived(Seq(archived_seq));
         positions.set_trimmed(Seq(trimmed_seq));
         positions.expire(Seq(expired_seq));
+        positions.fence(generation);
         positions
     })
 }

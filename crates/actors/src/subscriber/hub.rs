@@ -21,7 +21,7 @@ use super::Cursor;
 use super::filter::Filter;
 use super::index::Index;
 use crate::replica::{Page, ReadError};
-use crate::shard::ShardHandle;
+use crate::shards::Shards;
 use watch::Watch;
 
 /// A stream is woken after so many events of a shard that it did not want, to tell its client a newer token: as many are
@@ -33,6 +33,8 @@ pub(super) struct Sleeper {
     pub(super) tenant: TenantId,
     pub(super) filter: Arc<Filter>,
     pub(super) cursors: Vec<Cursor>,
+    /// A fence of a later generation wakes it.
+    pub(super) generation: u64,
     /// Receives the positions to continue from. No matching event is before them.
     pub(super) wake: oneshot::Sender<Vec<Cursor>>,
 }
@@ -55,11 +57,13 @@ impl ractor::Message for HubMessage {}
 /// A shard that is read for sleeping streams: all events before `at` were matched against them.
 struct Watched {
     at: Seq,
+    /// Of the last fence that has woken its sleepers.
+    generation: u64,
     sleepers: usize,
 }
 
 pub(super) struct State {
-    shards: Vec<ShardHandle>,
+    shards: Shards,
     watched: BTreeMap<ShardId, Watched>,
     sleepers: HashMap<u64, Sleeper>,
     tenants: HashMap<TenantId, Index>,
@@ -94,7 +98,7 @@ impl Drop for SleeperPosition {
 
 impl Hub {
     pub(crate) async fn start(
-        shards: Vec<ShardHandle>,
+        shards: Shards,
         supervisor: ActorCell,
     ) -> Result<Self, ractor::SpawnErr> {
         let state = State {
@@ -180,9 +184,9 @@ impl Actor for HubActor {
 impl State {
     fn sleep(&mut self, id: u64, sleeper: Sleeper, me: &ActorRef<HubMessage>) -> bool {
         let is_behind = |cursor: &Cursor| {
-            self.watched
-                .get(&cursor.shard)
-                .is_some_and(|watched| watched.at > cursor.next)
+            self.watched.get(&cursor.shard).is_some_and(|watched| {
+                watched.at > cursor.next || watched.generation > sleeper.generation
+            })
         };
         if sleeper.cursors.iter().any(is_behind) {
             return false;
@@ -202,11 +206,13 @@ impl State {
     fn watch(&mut self, cursor: &Cursor, me: &ActorRef<HubMessage>) {
         if let Some(watched) = self.watched.get_mut(&cursor.shard) {
             watched.sleepers += 1;
-        } else if let Some(shard) = self.shards.iter().find(|shard| shard.id() == cursor.shard) {
+        } else {
+            let shard = self.shards.get(cursor.shard);
             self.watched.insert(
                 cursor.shard,
                 Watched {
                     at: cursor.next,
+                    generation: 0,
                     sleepers: 1,
                 },
             );
@@ -248,7 +254,12 @@ impl State {
             None => {}
             Some(Ok(page)) => self.read(shard, &page),
             // They find out by themselves what is wrong, or what is lost.
-            Some(Err(_)) => self.wake_all(shard, |_| true),
+            Some(Err(_)) => self.wake_all(shard, |_, _| true),
+        }
+        let generation = self.shards.get(shard).positions().generation();
+        if std::mem::replace(&mut self.watched.get_mut(&shard)?.generation, generation) < generation
+        {
+            self.wake_all(shard, |sleeper, _| sleeper.generation < generation);
         }
         if self.watched.get(&shard)?.sleepers == 0 {
             self.watched.remove(&shard);
@@ -268,7 +279,7 @@ impl State {
             watched.at = page.next.max(at);
         }
         if at.0 / PASSED_OVER_MAX != page.next.0 / PASSED_OVER_MAX {
-            self.wake_all(shard, |cursor| {
+            self.wake_all(shard, |_, cursor| {
                 page.next.0 - cursor.next.0.min(page.next.0) >= PASSED_OVER_MAX
             });
         }
@@ -287,7 +298,7 @@ impl State {
             }
             // Every stream reports an unreadable row to its client.
             if filters.find(batch, index, &mut found).is_err() {
-                return self.wake_all(shard, |_| true);
+                return self.wake_all(shard, |_, _| true);
             }
             for id in found.drain(..) {
                 self.wake(id, shard, seq);
@@ -320,12 +331,16 @@ impl State {
     }
 
     /// Wakes all streams that sleep on a shard, at their current positions.
-    fn wake_all(&mut self, shard: ShardId, which: impl Fn(&Cursor) -> bool) {
-        let is = |cursor: &&Cursor| cursor.shard == shard && which(cursor);
-        let sleeping = self
-            .sleepers
-            .iter()
-            .filter_map(|(id, sleeper)| Some((*id, sleeper.cursors.iter().find(is)?.next)));
+    fn wake_all(&mut self, shard: ShardId, which: impl Fn(&Sleeper, &Cursor) -> bool) {
+        let sleeping = self.sleepers.iter().filter_map(|(id, sleeper)| {
+            let mut cursors = sleeper.cursors.iter();
+            Some((
+                *id,
+                cursors
+                    .find(|cursor| cursor.shard == shard && which(sleeper, cursor))?
+                    .next,
+            ))
+        });
         for (id, next) in sleeping.collect::<Vec<_>>() {
             let read = self.watched.get(&shard).map_or(next, |watched| watched.at);
             self.wake(id, shard, next.max(read));

@@ -34,6 +34,7 @@ async fn start(dir: &Path, lake: Lake, maintenance: Maintenance) -> Node {
         storage: watershed_actors::Storage::default(),
         shards: 1,
         high_volume: Vec::new(),
+        threshold: Default::default(),
         ingest_actors: 1,
         hot_retention: Duration::from_secs(300),
         flush_interval: Duration::from_millis(10),

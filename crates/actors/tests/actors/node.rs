@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use watershed_actors::{
-    AppendError, Cursor, Filter, Maintenance, Membership, Node, OnLag, Pages, Settings, Step,
+    AppendError, Course, Cursor, Filter, Maintenance, Membership, Node, OnLag, Pages, Settings,
+    Step,
 };
 use watershed_catalog::SqliteCatalog;
 use watershed_hot::ScanRequest;
@@ -15,12 +16,21 @@ use watershed_lake::{FileFilter, Lake, storage};
 use watershed_schema::{BatchBuilder, Column, EventBatch, Seq, proto};
 use watershed_test_support::tenant;
 
+fn course(node: &Node, cursors: &[Cursor]) -> Course {
+    Course {
+        cursors: cursors.to_vec(),
+        generation: node.routing().generation(),
+        ..Course::default()
+    }
+}
+
 fn settings(dir: &Path) -> Settings {
     Settings {
         data_dir: dir.join("shards"),
         storage: watershed_actors::Storage::default(),
         shards: 2,
         high_volume: vec![tenant("big")],
+        threshold: Default::default(),
         ingest_actors: 2,
         hot_retention: Duration::from_secs(300),
         flush_interval: Duration::from_secs(3600),
@@ -225,8 +235,13 @@ fn pages() -> Pages {
 /// Follows tenant `a` until `count` events came; every event at most once.
 async fn follow(node: &Node, mut cursors: Vec<Cursor>, count: usize) -> (Vec<u64>, Vec<Cursor>) {
     let everything = Arc::new(Filter::new(&proto::Filter::default()).expect("a filter"));
-    let mut subscriber =
-        node.subscribe(&pages(), tenant("a"), everything, OnLag::CatchUp, &cursors);
+    let mut subscriber = node.subscribe(
+        &pages(),
+        tenant("a"),
+        everything,
+        OnLag::CatchUp,
+        course(node, &cursors),
+    );
     let mut seen = Vec::new();
     while seen.len() < count {
         let Step::Events {
@@ -261,7 +276,7 @@ async fn a_stream_sleeps_until_something_comes_that_it_wants() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = start(dir.path()).await;
     append(&node, batch("a", 0..10)).await;
-    let home = node.ring().query_shards(&tenant("a"), None)[0];
+    let home = node.routing().query_shards(&tenant("a"), None)[0];
     let cursors = [Cursor {
         shard: home,
         next: node.shards()[usize::from(home.0)].positions().tail(),
@@ -272,8 +287,13 @@ async fn a_stream_sleeps_until_something_comes_that_it_wants() {
     };
     let follow = |topic: &str| {
         let filter = Arc::new(Filter::new(&wanted(topic)).expect("a filter"));
-        let mut subscriber =
-            node.subscribe(&pages(), tenant("a"), filter, OnLag::CatchUp, &cursors);
+        let mut subscriber = node.subscribe(
+            &pages(),
+            tenant("a"),
+            filter,
+            OnLag::CatchUp,
+            course(&node, &cursors),
+        );
         let mut next = Box::pin(async move { subscriber.next().await });
         // The first poll registers it. A task might start only after the appends.
         assert!((&mut next).now_or_never().is_none());
@@ -310,7 +330,7 @@ async fn a_stream_that_would_rather_drop_is_moved_to_the_tail() {
     let dir = tempfile::tempdir().expect("a folder");
     let node = start(dir.path()).await;
     append(&node, batch("a", 0..500)).await;
-    let home = node.ring().query_shards(&tenant("a"), None)[0];
+    let home = node.routing().query_shards(&tenant("a"), None)[0];
     let cursors = [Cursor {
         shard: home,
         next: Seq::FIRST,
@@ -321,7 +341,7 @@ async fn a_stream_that_would_rather_drop_is_moved_to_the_tail() {
         tenant("a"),
         everything(),
         OnLag::Drop { events: 499 },
-        &cursors,
+        course(&node, &cursors),
     );
     let Step::Gap { from, to, .. } = dropping.next().await.expect("reads") else {
         panic!("no gap")
@@ -338,7 +358,7 @@ async fn a_stream_that_would_rather_drop_is_moved_to_the_tail() {
         tenant("a"),
         everything(),
         OnLag::Drop { events: 500 },
-        &cursors,
+        course(&node, &cursors),
     );
     assert!(matches!(
         patient.next().await.expect("reads"),

@@ -17,6 +17,8 @@ pub(crate) const EXAMPLES: &str = "A new node adds itself when it starts:
 
 Examples:
   watershed cluster status
+  watershed cluster shards 16
+  watershed cluster spread acme 4
   watershed cluster drain 4 && watershed cluster remove 4
   watershed cluster drain watershed-4.
   watershed cluster transfer-leader --shard 7 --to 2";
@@ -29,13 +31,33 @@ pub(crate) struct Flags {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Show nodes, replicas, problems and the next step.
+    /// Show nodes, replicas, busy tenants, problems and the next step.
     Status {
         #[command(flatten)]
         target: Target,
         /// Print JSON.
         #[arg(long)]
         json: bool,
+    },
+    /// Add shards while the cluster runs, and wait until they are in use.
+    Shards {
+        #[command(flatten)]
+        target: Target,
+        /// The new number of shards, at most 1024. It cannot be lowered.
+        count: u32,
+        /// Do not wait.
+        #[arg(long)]
+        no_wait: bool,
+    },
+    /// Send a tenant's new events to a number of shards, led by different nodes where possible.
+    Spread {
+        #[command(flatten)]
+        target: Target,
+        /// The tenant.
+        #[arg(value_name = "TENANT")]
+        name: String,
+        /// The number of its shards.
+        shards: u32,
     },
     /// Cancel a drain. (A new node adds itself with `serve --join`.)
     Add(Node),
@@ -79,6 +101,32 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
             } else {
                 table::text(&cluster)
             })?)
+        }
+        Command::Shards {
+            target,
+            count,
+            no_wait,
+        } => {
+            let cluster = target.connect().await?.cluster();
+            cluster.set_shards(count).await?;
+            if no_wait {
+                return Ok(());
+            }
+            until(&cluster, |now| {
+                (now.shards < count).then(|| now.next_step.clone())
+            })
+            .await
+        }
+        Command::Spread {
+            target,
+            name,
+            shards,
+        } => {
+            let cluster = target.connect().await?.cluster();
+            cluster.spread(&name, shards).await?;
+            let mut tenants = cluster.describe().await?.tenants;
+            tenants.retain(|tenant| tenant.tenant == name);
+            Ok(out::data(&table::tenants(&tenants))?)
         }
         Command::Add(node) => node.add().await,
         Command::Drain { node, no_wait } => node.drain(!no_wait).await,

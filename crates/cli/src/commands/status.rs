@@ -70,6 +70,11 @@ fn table(status: &StatusResponse) -> String {
         writeln!(text, "{shard:>5} {role:>9} {leader_node:>6} {voters:>8} {term:>6} {trimmed_seq:>12} {archived_seq:>12} {tail_seq:>12} {lag:>12} {mib:>10.1}")
             .expect("invariant: a String takes every write");
     }
+    if !status.tenant_shards.is_empty() {
+        let shards = Vec::from_iter(status.tenant_shards.iter().map(u32::to_string)).join(", ");
+        writeln!(text, "shards of tenant {}: {shards}", status.tenant)
+            .expect("invariant: a String takes every write");
+    }
     text
 }
 
@@ -112,7 +117,7 @@ fn json(status: &StatusResponse) -> String {
         "version": status.version, "node": status.node, "control_leader_node": status.control_leader_node,
         "archive_backlog_bytes": status.archive_backlog_bytes, "archive_backlog_max_bytes": status.archive_backlog_max_bytes,
         "archive_failing": status.archive_failing, "archive_failing_ms": status.archive_failing_ms, "shards": shards,
-        "outages": status.outages, "warnings": status.warnings,
+        "outages": status.outages, "warnings": status.warnings, "tenant": status.tenant, "tenant_shards": status.tenant_shards,
     });
     format!("{status}\n")
 }

@@ -6,13 +6,18 @@
 //! A silent node is not waited for once a new node has joined at its address: it is drained, and
 //! removed when it holds nothing. Until then its folder can still return and complete a quorum.
 
+mod leaders;
+mod spread;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use watershed_schema::proto::NodeState;
-use watershed_schema::{GroupId, NodeId, ShardId};
+use watershed_schema::{GroupId, NodeId, ShardId, TenantId};
 
 use super::ControlView;
-use crate::{Member, place};
+use crate::placement::{Member, balanced, place};
+
+pub use spread::{places_for, spread_step};
 
 /// Voters of the control group: enough to lose one, or two of a larger cluster.
 const CONTROL_VOTERS_MAX: usize = 5;
@@ -49,6 +54,18 @@ pub enum Step {
         group: GroupId,
         /// The new leader.
         to: NodeId,
+    },
+    /// Routes events to the shards that were added.
+    Use {
+        /// The new number of shards.
+        shards: u16,
+    },
+    /// Gives a tenant more shards.
+    Spread {
+        /// The tenant.
+        tenant: TenantId,
+        /// Its shards.
+        places: Vec<ShardId>,
     },
     /// Drains or removes a node that another has replaced.
     Retire {
@@ -98,20 +115,41 @@ pub fn next_step(
         };
         return Some(Step::Retire { node, state });
     }
+    let added = (0..).map(ShardId).take(view.shards.len());
+    let mut added = added.skip(view.routing.shards().into()).peekable();
+    let is_founded = |shard| {
+        let now = seen.get(&GroupId::of_shard(shard));
+        now.is_some_and(|now| now.voters.is_disjoint(&silent))
+    };
+    if added.peek().is_some() && added.all(is_founded) {
+        let shards = u16::try_from(view.shards.len()).ok()?;
+        return Some(Step::Use { shards });
+    }
     let whole = seen
         .iter()
         .filter(|(_, now)| now.voters.is_disjoint(&silent));
     let seen = &whole.map(|(group, now)| (*group, now.clone())).collect();
-    let shards = (0..view.shards.len())
-        .filter_map(|number| u16::try_from(number).ok())
-        .map(ShardId);
+    let wanted = placement(view, &members);
+    // A move that has begun is finished first, because the placement of others may depend on it.
+    let mut shards = Vec::from_iter((0..view.routing.shards()).map(ShardId).zip(&wanted));
+    shards.sort_by_key(|(shard, _)| view.replicas_of(*shard).len() <= view.replicas);
     control_step(view, &members, seen)
         .or_else(|| {
-            shards
-                .clone()
-                .find_map(|shard| shard_step(view, shard, &members, seen))
+            let mut shards = shards.into_iter();
+            shards.find_map(|(shard, wanted)| shard_step(view, shard, wanted, seen))
         })
-        .or_else(|| balance(&members, shards, seen))
+        .or_else(|| leaders::balance(&view.routing, &members, seen))
+}
+
+/// Where the replicas should be. Nodes before release 0.1.3 wait for those that rendezvous hashing gives them.
+fn placement(view: &ControlView, members: &[Member]) -> Vec<Vec<NodeId>> {
+    if view.has_generations() {
+        return balanced(&view.shards, members, view.replicas);
+    }
+    let shards = (0..).map(ShardId).take(view.shards.len());
+    shards
+        .map(|shard| place(shard, members, view.replicas))
+        .collect()
 }
 
 /// The groups that `me` waits for before another node may stop: those that it should vote in
@@ -149,10 +187,11 @@ pub fn due_groups(
     {
         due.insert(GroupId::CONTROL, has_predecessor);
     }
-    for (shard, nodes) in (0..).map(ShardId).zip(&view.shards) {
-        let is_placed = |members| place(shard, members, view.replicas).contains(&me);
+    let placements = [&all, &reachable].map(|members| placement(view, members));
+    for (shard, nodes) in (0..view.routing.shards()).map(ShardId).zip(&view.shards) {
+        let is_placed = |wanted: &Vec<Vec<NodeId>>| wanted[usize::from(shard.0)].contains(&me);
         let has_predecessor = nodes.iter().any(is_replaced);
-        if has_predecessor || is_placed(&all) && is_placed(&reachable) {
+        if has_predecessor || placements.iter().all(is_placed) {
             due.insert(GroupId::of_shard(shard), has_predecessor);
         }
     }
@@ -237,18 +276,13 @@ fn voters(group: GroupId, now: &Seen, wanted: &BTreeSet<NodeId>) -> Option<Step>
 fn shard_step(
     view: &ControlView,
     shard: ShardId,
-    members: &[Member],
+    wanted: &[NodeId],
     seen: &BTreeMap<GroupId, Seen>,
 ) -> Option<Step> {
     let (group, assigned) = (GroupId::of_shard(shard), view.replicas_of(shard));
     let now = seen.get(&group)?;
     let has: BTreeSet<NodeId> = assigned.iter().copied().collect();
-    let wanted = filled(
-        view,
-        place(shard, members, view.replicas).into_iter().collect(),
-        &has,
-        view.replicas,
-    );
+    let wanted = filled(view, wanted.iter().copied().collect(), &has, view.replicas);
     if let Some(new) = wanted.difference(&has).next() {
         let nodes = assigned.iter().copied().chain([*new]).collect();
         return Some(Step::Assign { shard, nodes });
@@ -260,34 +294,6 @@ fn shard_step(
         shard,
         nodes: wanted.into_iter().collect(),
     })
-}
-
-/// Moves one leadership from the node with the most to the node with the fewest, if they differ by two or more.
-fn balance(
-    members: &[Member],
-    shards: impl Iterator<Item = ShardId>,
-    seen: &BTreeMap<GroupId, Seen>,
-) -> Option<Step> {
-    let groups: Vec<(GroupId, &Seen)> = shards
-        .map(GroupId::of_shard)
-        .filter_map(|group| seen.get(&group).map(|now| (group, now)))
-        .collect();
-    let mut leads: BTreeMap<NodeId, usize> = BTreeMap::new();
-    for (_, now) in &groups {
-        *leads.entry(now.leader).or_default() += 1;
-    }
-    let leads = |node: &NodeId| leads.get(node).copied().unwrap_or(0);
-    let members: &BTreeSet<NodeId> = &members.iter().map(|member| member.node).collect();
-    let steps = groups.iter().flat_map(|(group, now)| {
-        let better =
-            move |node: &&NodeId| members.contains(node) && leads(node) + 2 <= leads(&now.leader);
-        now.voters
-            .iter()
-            .filter(better)
-            .map(move |node| (leads(node), *group, *node))
-    });
-    let (_, group, to) = steps.min()?;
-    Some(Step::Transfer { group, to })
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@
 //! | 2 | 0.1.2 | the minimum, snapshots, objects, numbered event ids, deletion of persons and imports |
 //! | 3 | 0.1.2 | the pointers of the lake's tables, retention without a lake |
 //! | 4 | 0.1.2 | the series and ids of metric points |
+//! | 5 | 0.1.3 | generations of the routing, more shards, balanced placement, sleeping groups |
 
 use std::io;
 
@@ -19,9 +20,7 @@ use watershed_schema::proto::MinimumVersion;
 /// This release.
 pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// The revision of this release.
-pub const CONTROL_REVISION: u32 = 4;
-/// The first release with [`CONTROL_REVISION`].
-const REVISION_RELEASE: &str = "0.1.2";
+pub const CONTROL_REVISION: u32 = 5;
 /// The minimum that objects need.
 pub const OBJECTS_REVISION: u32 = 2;
 /// The minimum that numbered event ids need: older replicas give them another identity.
@@ -34,14 +33,19 @@ pub const TABLES_REVISION: u32 = 3;
 pub const EXPIRY_REVISION: u32 = 3;
 /// The minimum that the series of points need: an older leader would take another value for a retry.
 pub const SERIES_REVISION: u32 = 4;
+/// The minimum that generations of the routing need: older nodes neither keep nor heed fences.
+pub const ROUTING_REVISION: u32 = 5;
 
-/// The minimum of a cluster whose nodes all run this release.
+/// The minimum of a cluster whose oldest node has this revision; `None` before release 0.1.2.
 #[must_use]
-pub fn own_minimum() -> MinimumVersion {
-    MinimumVersion {
-        revision: CONTROL_REVISION,
-        version: REVISION_RELEASE.to_owned(),
-    }
+pub fn minimum_for(revision: u32) -> Option<MinimumVersion> {
+    let (revision, version) = match revision {
+        ..SERIES_REVISION => return None,
+        SERIES_REVISION => (revision, "0.1.2"),
+        CONTROL_REVISION.. => (CONTROL_REVISION, "0.1.3"),
+    };
+    let version = version.to_owned();
+    Some(MinimumVersion { revision, version })
 }
 
 /// The release in a `version` field. Release 0.1.0 leaves it empty.

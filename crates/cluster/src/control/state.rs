@@ -1,20 +1,21 @@
 //! The state of the control group, and the effect of each command on it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use watershed_schema::limits::SHARDS_MAX;
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{
-    AssignShard, ControlNode, ControlState, FoundCluster, JoinNode, MinimumVersion, NodeState,
-    RestoredBackup, SwapTable,
+    AddShards, AssignShard, ControlNode, ControlState, FoundCluster, JoinNode, MinimumVersion,
+    NodeState, RestoredBackup, RoutingChange, SwapTable,
 };
 use watershed_schema::{NodeId, ShardId, TenantId};
 
 use super::keys::Keys;
 use super::objects::Objects;
 use super::outcome::{Accepted, Outcome, Refusal};
-use super::revision::{OBJECTS_REVISION, TABLES_REVISION, release_name};
-use crate::Member;
+use super::revision::{OBJECTS_REVISION, ROUTING_REVISION, TABLES_REVISION, release_name};
+use crate::{Member, Routing};
 
 /// A node of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,10 +43,12 @@ pub struct ControlView {
     pub replicas: usize,
     /// Every node that ever was, so that no number is given twice.
     pub nodes: BTreeMap<NodeId, Node>,
-    /// By shard: the nodes that hold a replica, or are about to.
+    /// By shard: the nodes that hold a replica, or are about to. The last shards may not be in use yet.
     pub shards: Vec<Vec<NodeId>>,
-    /// Tenants that are spread over all shards.
-    pub spread: BTreeSet<TenantId>,
+    /// Which shard gets which events.
+    pub routing: Arc<Routing>,
+    /// Whether tenants are spread by their rate without a setting.
+    pub spreads_by_default: bool,
     /// API keys.
     pub keys: Keys,
     /// The backups that the cluster descends from, the latest restore first.
@@ -70,6 +73,12 @@ impl ControlView {
     pub fn current_nodes(&self) -> impl Iterator<Item = (NodeId, &Node)> {
         let nodes = self.nodes.iter().map(|(id, node)| (*id, node));
         nodes.filter(|(_, node)| node.state != NodeState::Removed)
+    }
+
+    /// Whether all nodes, now and later, know generations of the routing.
+    #[must_use]
+    pub fn has_generations(&self) -> bool {
+        self.minimum.revision >= ROUTING_REVISION
     }
 
     /// The nodes of a shard; none when there is no such shard.
@@ -137,6 +146,8 @@ impl ControlView {
         }
         self.cluster_id = request.cluster_id;
         self.replicas = request.replicas as usize;
+        self.spreads_by_default = founder.revision >= ROUTING_REVISION;
+        self.routing = Arc::new(Routing::new(u16::try_from(request.shards).ok()?));
         let first = self.join(founder)?;
         self.shards = vec![vec![first]; request.shards as usize];
         Some(first)
@@ -176,6 +187,43 @@ impl ControlView {
             .filter(|_| nodes.iter().all(|node| self.nodes.contains_key(node)))?;
         *self.shards.get_mut(request.shard as usize)? = nodes;
         Some(known)
+    }
+
+    fn add_shards(&mut self, request: AddShards) -> Outcome {
+        let fits = |(shard, number): (&AssignShard, usize)| {
+            let is_known = |node: &u64| self.nodes.contains_key(&NodeId(*node));
+            shard.shard as usize == number
+                && number < SHARDS_MAX.into()
+                && !shard.nodes.is_empty()
+                && shard.nodes.iter().all(is_known)
+        };
+        if !self.has_generations() || !request.shards.iter().zip(self.shards.len()..).all(fits) {
+            return Err(Refusal::Invalid);
+        }
+        let nodes = |shard: AssignShard| shard.nodes.into_iter().map(NodeId).collect();
+        self.shards.extend(request.shards.into_iter().map(nodes));
+        Ok(Accepted::Done)
+    }
+
+    fn reroute(&mut self, change: &RoutingChange) -> Outcome {
+        if !self.has_generations() {
+            return Err(Refusal::Invalid);
+        }
+        let changed = Arc::make_mut(&mut self.routing).change(change, self.shards.len());
+        changed.map(|()| Accepted::Done).ok_or(Refusal::Invalid)
+    }
+
+    /// Nodes repeat this at each start, which must not undo a later change.
+    fn spread_over_all(&mut self, name: String) -> Outcome {
+        let tenant = TenantId::new(&name).map_err(|_invalid| Refusal::Invalid)?;
+        if self.has_generations() && !self.routing.was_spread_over_all(&tenant) {
+            return self.reroute(&RoutingChange {
+                tenant: name,
+                ..RoutingChange::default()
+            });
+        }
+        Arc::make_mut(&mut self.routing).spread_from_start(tenant);
+        Ok(Accepted::Done)
     }
 
     fn set_state(&mut self, node: NodeId, state: NodeState) -> Option<NodeId> {
@@ -236,11 +284,9 @@ impl ControlView {
                 self.keys = keys;
                 Ok(Accepted::Done)
             }
-            Command::Spread(request) => {
-                let tenant = TenantId::new(&request.tenant).ok();
-                self.spread.insert(tenant.ok_or(Refusal::Invalid)?);
-                Ok(Accepted::Done)
-            }
+            Command::Spread(request) => self.spread_over_all(request.tenant),
+            Command::AddShards(request) => self.add_shards(request),
+            Command::Reroute(change) => self.reroute(&change),
             Command::RaiseMinimum(minimum) => self.raise_minimum(minimum),
             Command::ObjectChange(_) if self.minimum.revision < OBJECTS_REVISION => {
                 Err(Refusal::Invalid)
@@ -271,7 +317,7 @@ impl ControlView {
             expected: String::new(),
             location: location.clone(),
         };
-        ControlState {
+        let mut state = ControlState {
             tables: self.tables.iter().map(table).collect(),
             cluster_id: self.cluster_id.clone(),
             replicas: u32::try_from(self.replicas).unwrap_or(u32::MAX),
@@ -281,12 +327,11 @@ impl ControlView {
             restored_from: self.restored_from.clone(),
             minimum: Some(self.minimum.clone()),
             objects: Some(self.objects.to_proto()),
-            spread_tenants: self
-                .spread
-                .iter()
-                .map(|tenant| tenant.as_str().to_owned())
-                .collect(),
-        }
+            spreads_by_default: self.spreads_by_default,
+            ..ControlState::default()
+        };
+        self.routing.write_to(&mut state);
+        state
     }
 
     pub(super) fn from_proto(kept: ControlState) -> Self {
@@ -304,6 +349,7 @@ impl ControlView {
                 },
             )
         };
+        let routing = Arc::new(Routing::of(&kept));
         let tables = kept.tables.into_iter();
         Self {
             tables: Arc::new(tables.map(|table| (table.folder, table.location)).collect()),
@@ -319,11 +365,8 @@ impl ControlView {
             restored_from: kept.restored_from,
             minimum: kept.minimum.unwrap_or_default(),
             objects: Objects::from_proto(kept.objects.unwrap_or_default()),
-            spread: kept
-                .spread_tenants
-                .iter()
-                .filter_map(|tenant| TenantId::new(tenant).ok())
-                .collect(),
+            routing,
+            spreads_by_default: kept.spreads_by_default,
         }
     }
 }

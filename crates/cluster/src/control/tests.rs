@@ -52,7 +52,10 @@ fn applied_at(control: &mut Control, lsn: Lsn, command: Command) -> Outcome {
 }
 
 fn raise(control: &mut Control) -> Outcome {
-    applied(control, Command::RaiseMinimum(own_minimum()))
+    applied(
+        control,
+        Command::RaiseMinimum(minimum_for(CONTROL_REVISION).expect("known")),
+    )
 }
 
 fn founded() -> (Control, watch::Receiver<Arc<ControlView>>) {
@@ -272,9 +275,12 @@ fn minimum_waits_for_all_members_and_never_decreases() {
     for name in ["b", "new"] {
         let refusal = applied(&mut control, join_released(name)).unwrap_err();
         let message = refusal.to_string();
-        assert!(message.contains("runs release 0.1.0, but the cluster's minimum version is 0.1.2"));
+        assert!(message.contains("runs release 0.1.0, but the cluster's minimum version is 0.1.3"));
     }
-    assert_eq!(view.borrow().minimum, own_minimum());
+    assert_eq!(
+        view.borrow().minimum,
+        minimum_for(CONTROL_REVISION).expect("known")
+    );
     assert_eq!(view.borrow().revision(), CONTROL_REVISION);
 }
 

@@ -65,6 +65,11 @@ impl ControlView {
                 self.node_name(*to),
                 group_name(*group)
             ),
+            Step::Use { shards } => format!("start to use {shards} shards"),
+            Step::Spread { tenant, places } => {
+                let places: Vec<_> = places.iter().map(ToString::to_string).collect();
+                format!("spread tenant {tenant} over shards {}", places.join(", "))
+            }
             Step::Retire { node, state } => {
                 let verb = if *state == NodeState::Removed {
                     "remove"

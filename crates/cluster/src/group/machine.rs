@@ -22,7 +22,7 @@ use super::types::{Answer, Membership, Position, Types, json, kind_of, position}
 use crate::StateMachine;
 
 type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Types>;
-type Snapshot = openraft::Snapshot<super::types::CommittedLeader, u64, openraft::EmptyNode, Bytes>;
+type Snapshot = openraft::type_config::alias::SnapshotOf<Types, Bytes>;
 
 pub(super) const SNAPSHOT: &str = "raft.snapshot";
 const SEQ_BYTES: usize = 8;

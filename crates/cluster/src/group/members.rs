@@ -145,6 +145,7 @@ impl Group {
     /// A node can be elected while its removal is half done, and any change would complete that
     /// removal. Such a leader hands over instead.
     async fn must_keep_vote(&self) -> Result<(), GroupError> {
+        self.wake().await;
         let is_leaving = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow_watched();
@@ -165,6 +166,7 @@ impl Group {
 
     /// A small lag proves nothing: a frozen node does not lag in a group with few writes.
     async fn must_answer(&self, node: NodeId) -> Result<(), GroupError> {
+        self.wake().await;
         let answers =
             |metrics: &openraft::RaftMetrics<Types>| liveness::responsive(metrics).contains(&node);
         let waited = self
@@ -216,6 +218,7 @@ impl Group {
 
     async fn name_successor(&self, to: NodeId, term: Term) -> Result<(), GroupError> {
         loop {
+            self.heart.sleep.note_activity();
             self.raft
                 .trigger()
                 .transfer_leader(to.0)

@@ -10,16 +10,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use openraft::error::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse};
 use openraft::raft::{TransferLeaderRequest, VoteRequest, VoteResponse};
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{AnyError, EmptyNode, OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use prost::Message;
 use watershed_schema::{GroupId, NodeId};
 
-use super::types::{Types, Vote};
+use super::types::{Position, Types, Vote};
 use super::wire::{
     self, Append, AppendResponse, Install, Outcome, RequestVote, StreamPosition, Transfer,
     Transferred, Voted,
@@ -34,7 +32,7 @@ const SNAPSHOT_BYTES_PER_SECOND: usize = 512 * 1024;
 type RpcError = RPCError<Types>;
 /// The results of a stream of appends, as openraft expects them.
 pub(super) type Streamed<'s> =
-    futures::stream::BoxStream<'s, Result<StreamAppendResult<Types>, RpcError>>;
+    futures::stream::BoxStream<'s, Result<AppendResult<Types>, RpcError>>;
 
 /// The ways to all other replicas of a group.
 #[derive(Clone)]
@@ -97,18 +95,25 @@ impl Peer {
     }
 
     /// Sends one append.
-    pub(super) async fn append(
-        &self,
-        kind: RaftCall,
-        body: Bytes,
-    ) -> Result<AppendEntriesResponse<Types>, RpcError> {
+    pub(super) async fn append(&self, encoded: Encoded) -> Result<AppendResult<Types>, RpcError> {
+        let Encoded {
+            kind,
+            body,
+            prev,
+            last,
+        } = encoded;
         let appended: AppendResponse = self.exchange(kind, body, APPEND_DEADLINE).await?;
-        match appended.outcome() {
-            Outcome::Durable => Ok(AppendEntriesResponse::Success),
-            Outcome::Conflict => Ok(AppendEntriesResponse::Conflict),
-            Outcome::HigherVote => Ok(AppendEntriesResponse::HigherVote(vote(
-                appended.vote.as_ref(),
-            )?)),
+        match (appended.outcome(), prev) {
+            (Outcome::Durable, _) => Ok(Ok(last)),
+            (Outcome::Conflict, Some(log_id)) => {
+                Ok(Err(AppendError::Conflict { log_id, hint: None }))
+            }
+            (Outcome::Conflict, None) => Err(RPCError::Network(NetworkError::new(
+                &AnyError::error("the follower reports a conflict before the first entry"),
+            ))),
+            (Outcome::HigherVote, _) => {
+                Ok(Err(AppendError::HigherVote(vote(appended.vote.as_ref())?)))
+            }
         }
     }
 
@@ -145,7 +150,8 @@ impl Peer {
         let body = wire::encode(&RequestVote {
             vote: Some(ballot),
             last,
-            transfer: rpc.leadership_transfer,
+            transfer: rpc.leadership_transfer_from.is_some(),
+            transfer_from: rpc.leadership_transfer_from.as_ref().map(wire::ballot),
         });
         let voted: Voted = self.exchange(kind, body, deadline).await?;
         Ok(VoteResponse::new(
@@ -156,11 +162,18 @@ impl Peer {
     }
 }
 
+/// An append that is ready to be sent.
+pub(super) struct Encoded {
+    kind: RaftCall,
+    body: Bytes,
+    /// The position before its entries, and the follower's last one afterwards.
+    prev: Option<Position>,
+    last: Option<Position>,
+}
+
 /// Encodes an append and chooses its kind of call.
-pub(super) fn append_body(
-    rpc: AppendEntriesRequest<Types>,
-    place: Option<StreamPosition>,
-) -> (RaftCall, Bytes) {
+fn encode(rpc: AppendEntriesRequest<Types>, place: Option<StreamPosition>) -> Encoded {
+    let (prev_log_id, last) = (rpc.prev_log_id, rpc.entries.last().map(|last| last.log_id));
     let empty = rpc.entries.is_empty();
     let (prev, commit) = (
         wire::at(rpc.prev_log_id.as_ref()),
@@ -178,7 +191,12 @@ pub(super) fn append_body(
         0..=SHARED_BODY_BYTES_MAX => RaftCall::Append,
         _ => RaftCall::AppendBulk,
     };
-    (kind, body)
+    Encoded {
+        kind,
+        body,
+        prev: prev_log_id,
+        last: last.or(prev_log_id),
+    }
 }
 
 /// A node that cannot be reached is left alone for a while; everything else is tried again at once.
@@ -200,9 +218,8 @@ impl RaftNetworkV2<Types> for Peer {
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RpcError> {
-        let (kind, body) = append_body(rpc, None);
-        self.append(kind, body).await
+    ) -> Result<AppendResult<Types>, RpcError> {
+        self.append(encode(rpc, None)).await
     }
 
     fn stream_append<'s, S>(

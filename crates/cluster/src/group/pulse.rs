@@ -3,18 +3,23 @@
 //! openraft gives each group a clock of its own: sixteen shards would wake a node and its peers hundreds of times a second,
 //! each time for a few bytes. Groups that beat at the same moment have heartbeats that can travel together.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use openraft::Raft;
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::{Raft, ServerState};
 use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use watershed_schema::GroupId;
 
+use super::catch_up::CatchUp;
 use super::liveness::{self, STALL, Writes};
 use super::machine::RaftMachine;
+use super::sleep::{Round, Sleep};
 use super::types::Types;
+use crate::transport::Transport;
 
 /// A group that is stuck keeps the others waiting no longer than this.
 const PATIENCE: Duration = Duration::from_millis(super::HEARTBEAT_MS / 2);
@@ -24,17 +29,22 @@ const PATIENCE: Duration = Duration::from_millis(super::HEARTBEAT_MS / 2);
 pub struct Pulse(Arc<Beating>);
 
 #[derive(Default)]
-struct Beating(Mutex<Vec<Weak<Heart>>>);
+struct Beating {
+    hearts: Mutex<BTreeMap<GroupId, Weak<Heart>>>,
+    may_sleep: AtomicBool,
+}
 
 /// The timer state of one replica; dropped with the last handle of its group.
 pub(super) struct Heart {
-    raft: Raft<Types, RaftMachine>,
-    /// Whether a leader was followed since the last beat.
-    followed: AtomicBool,
-    /// The last contact with the group, or the start of the replica.
-    contact: Mutex<Instant>,
+    pub(super) group: GroupId,
+    pub(super) raft: Raft<Types, RaftMachine>,
+    /// The last contact with the group through Raft, or the start of the replica.
+    pub(super) contact: Mutex<Instant>,
+    pub(super) sleep: Sleep,
     pub(super) writes: Arc<Writes>,
-    _clock: Pulse,
+    pub(super) catch_up: Arc<CatchUp>,
+    pub(super) transport: Arc<dyn Transport>,
+    pub(super) pulse: Pulse,
 }
 
 impl Pulse {
@@ -48,50 +58,71 @@ impl Pulse {
         Self(beating)
     }
 
-    pub(super) fn join(self, raft: Raft<Types, RaftMachine>, writes: Arc<Writes>) -> Arc<Heart> {
+    /// Lets idle groups sleep from now on. All nodes must understand [`crate::RaftCall::Sleep`].
+    pub fn allow_sleep(&self) {
+        self.0.may_sleep.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn join(
+        self,
+        group: GroupId,
+        raft: Raft<Types, RaftMachine>,
+        writes: Arc<Writes>,
+        catch_up: Arc<CatchUp>,
+        transport: Arc<dyn Transport>,
+    ) -> Arc<Heart> {
         let beating = Arc::clone(&self.0);
         let heart = Arc::new(Heart {
+            group,
             raft,
-            followed: AtomicBool::new(false),
             contact: Mutex::new(Instant::now()),
+            sleep: Sleep::new(),
             writes,
-            _clock: self,
+            catch_up,
+            transport,
+            pulse: self,
         });
-        beating.0.lock().push(Arc::downgrade(&heart));
+        beating.hearts.lock().insert(group, Arc::downgrade(&heart));
         heart
+    }
+
+    pub(super) fn heart(&self, group: GroupId) -> Option<Arc<Heart>> {
+        self.0.hearts.lock().get(&group)?.upgrade()
     }
 }
 
 impl Beating {
-    fn hearts(&self) -> Vec<Arc<Heart>> {
-        let mut hearts = self.0.lock();
-        hearts.retain(|heart| heart.strong_count() > 0);
-        hearts.iter().filter_map(Weak::upgrade).collect()
+    /// Sends the heartbeats of sleeping groups, and returns the leaders that are awake.
+    fn awake(&self) -> Vec<Arc<Heart>> {
+        let mut hearts = Vec::from_iter(self.hearts.lock().values().filter_map(Weak::upgrade));
+        let mut round = Round::new(self.may_sleep.load(Ordering::Relaxed));
+        hearts.retain(|heart| round.needs_heartbeat(heart));
+        round.send();
+        hearts
     }
 }
 
 impl Heart {
     /// A leader was heard, and this replica follows it.
     pub(super) fn follow(&self) {
-        self.followed.store(true, Ordering::Relaxed);
         *self.contact.lock() = Instant::now();
     }
 
     /// Time since the last contact with the group.
     pub(super) fn silence(&self) -> Duration {
         let acked = liveness::quorum_age(&self.raft.metrics().borrow_watched());
-        let now = Instant::now();
+        let (now, in_sleep) = (Instant::now(), self.sleep.contact());
         let mut contact = self.contact.lock();
         if let Some(acked) = acked.and_then(|age| now.checked_sub(age)) {
             *contact = acked.max(*contact);
         }
-        now - *contact
+        now - in_sleep.map_or(*contact, |at| at.max(*contact))
     }
 
     /// Hands leadership over if this node's disk is stalled and a follower's is not. The followers
     /// alone could commit, but the entries would pile up in this node's memory.
     async fn resign_if_stalled(&self) {
-        if self.silence() >= STALL || self.writes.stalled_for() < STALL {
+        if self.writes.stalled_for() < STALL || self.silence() >= STALL {
             return;
         }
         let successor = liveness::successor(&self.raft.metrics().borrow_watched());
@@ -100,16 +131,9 @@ impl Heart {
         }
     }
 
-    /// Only a leader sends heartbeats, and only a replica without one runs its election timer: each timer check wakes the
-    /// node, of each group at another moment.
     async fn beat(&self) {
-        let leads = self.raft.server_metrics().borrow_watched().state == ServerState::Leader;
-        let follows = self.followed.swap(false, Ordering::Relaxed);
-        self.raft.runtime_config().tick(!leads && !follows);
-        if leads {
-            self.resign_if_stalled().await;
-        }
-        if leads && self.raft.trigger().heartbeat().await.is_err() {
+        self.resign_if_stalled().await;
+        if self.raft.trigger().heartbeat().await.is_err() {
             tracing::debug!("a group that stopped does not beat");
         }
     }
@@ -120,7 +144,7 @@ async fn run(beating: Weak<Beating>) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let Some(hearts) = beating.upgrade().map(|beating| beating.hearts()) else {
+        let Some(hearts) = beating.upgrade().map(|beating| beating.awake()) else {
             return;
         };
         let beats = futures::future::join_all(hearts.iter().map(|heart| heart.beat()));

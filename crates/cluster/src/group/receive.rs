@@ -3,11 +3,13 @@
 use std::task::Poll;
 
 use bytes::Bytes;
+use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest,
+    VoteResponse,
 };
 use openraft::type_config::alias::SnapshotMetaOf;
-use watershed_schema::Term;
+use watershed_schema::{NodeId, Term};
 
 use super::types::{Types, Vote, leader_of};
 use super::wire::{
@@ -30,6 +32,9 @@ impl Group {
             RaftCall::Vote | RaftCall::PreVote => self.receive_vote(kind, &body).await,
             RaftCall::Snapshot => self.receive_snapshot(&body).await,
             RaftCall::TransferLeader => self.receive_transfer(&body).await,
+            RaftCall::Sleep => Ok(wire::encode(
+                &self.heart.pulse.answer(&wire::decode(&body)?),
+            )),
         }
     }
 
@@ -69,11 +74,11 @@ impl Group {
             Poll::Pending => call.await,
         };
         let answer = answer.map_err(|error| stopped(&error))?;
-        if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
+        if !matches!(answer, Err(AppendError::HigherVote(_))) {
             self.heart.follow();
         }
         let [committed, last] = [committed, last].map(|entry| entry.map(|entry| entry.index));
-        if answer.is_success() && self.catch_up.is_reached(committed, last) {
+        if answer.is_ok() && self.catch_up.is_reached(committed, last) {
             self.join_elections().await?;
         }
         Ok(wire::encode(&appended(&answer)))
@@ -84,11 +89,21 @@ impl Group {
         if !self.catch_up.may_vote() {
             return Err(GroupError::CatchingUp);
         }
-        let mut rpc = VoteRequest::new(
+        let mut rpc = VoteRequest::<Types>::new(
             wire::vote(request.vote.as_ref())?,
             wire::position_of(request.last),
         );
-        rpc.leadership_transfer = request.transfer;
+        rpc.leadership_transfer_from = match &request.transfer_from {
+            Some(from) => Some(wire::vote(Some(from))?),
+            None => (request.transfer).then(|| self.raft.server_metrics().borrow_watched().vote),
+        };
+        let candidate = NodeId(rpc.vote.leader_id.voted_for);
+        if !request.transfer
+            && self.heart.holds_lease_in_sleep()
+            && self.leader() != Some(candidate)
+        {
+            return Err(GroupError::HasLeader);
+        }
         let answer = if kind == RaftCall::PreVote {
             self.raft.pre_vote(rpc).await
         } else {
@@ -144,13 +159,11 @@ impl Group {
     }
 }
 
-fn appended(answer: &AppendEntriesResponse<Types>) -> AppendResponse {
+fn appended(answer: &AppendResult<Types>) -> AppendResponse {
     let (outcome, vote): (_, Option<&Vote>) = match answer {
-        AppendEntriesResponse::Success | AppendEntriesResponse::PartialSuccess(_) => {
-            (Outcome::Durable, None)
-        }
-        AppendEntriesResponse::Conflict => (Outcome::Conflict, None),
-        AppendEntriesResponse::HigherVote(vote) => (Outcome::HigherVote, Some(vote)),
+        Ok(_) => (Outcome::Durable, None),
+        Err(AppendError::Conflict { .. }) => (Outcome::Conflict, None),
+        Err(AppendError::HigherVote(vote)) => (Outcome::HigherVote, Some(vote)),
     };
     AppendResponse {
         outcome: outcome.into(),

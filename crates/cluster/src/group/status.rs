@@ -140,7 +140,7 @@ impl Group {
             applied: lsn(metrics.last_applied),
             purged: lsn(metrics.purged),
             voters: members.voter_ids().map(NodeId).collect(),
-            learners: members.learner_ids().map(NodeId).collect(),
+            learners: members.non_write_voter_ids().map(NodeId).collect(),
             lag: lag(&metrics),
         }
     }
@@ -199,7 +199,7 @@ impl Group {
         self.stalled_for() >= STALL
     }
 
-    /// On the leader: the voter that is best placed to take over.
+    /// On a leader that is [awake](Self::wake): the voter that is best placed to take over.
     #[must_use]
     pub fn successor(&self) -> Option<NodeId> {
         liveness::successor(&self.raft.metrics().borrow_watched())

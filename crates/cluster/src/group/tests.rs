@@ -10,6 +10,7 @@ mod memory;
 mod net;
 mod replication;
 mod scale;
+mod sleep;
 mod snapshots;
 
 use openraft::testing::log::{StoreBuilder, Suite};

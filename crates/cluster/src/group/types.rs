@@ -47,7 +47,7 @@ pub(crate) type CommittedLeader =
 pub(crate) type Position = LogId<CommittedLeader>;
 pub(crate) type Vote = openraft::type_config::alias::VoteOf<Types>;
 pub(crate) type LogEntry = openraft::type_config::alias::EntryOf<Types>;
-pub(crate) type Membership = openraft::StoredMembership<CommittedLeader, u64, EmptyNode>;
+pub(crate) type Membership = openraft::type_config::alias::StoredMembershipOf<Types>;
 
 pub(crate) fn position(lsn: Lsn, term: Term) -> Position {
     LogId {

@@ -138,6 +138,9 @@ pub(crate) struct RequestVote {
     pub(crate) last: Option<At>,
     #[prost(bool, tag = "3")]
     pub(crate) transfer: bool,
+    /// The vote of the leader that hands over. Release 0.1.2 and earlier send only `transfer`.
+    #[prost(message, optional, tag = "4")]
+    pub(crate) transfer_from: Option<Ballot>,
 }
 
 #[derive(Clone, PartialEq, Message)]

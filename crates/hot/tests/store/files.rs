@@ -45,7 +45,7 @@ fn small_append_writes_two_pages_also_in_a_released_file() {
     let before = store.bytes();
     (11..=110).for_each(|lsn| write(&store, vec![simple(lsn)]).unwrap());
     let each = (store.bytes() - before) / 100;
-    assert!((32 << 10..40 << 10).contains(&each), "{each}");
+    assert!((8 << 10..10 << 10).contains(&each), "{each}");
 }
 
 #[test]

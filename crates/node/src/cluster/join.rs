@@ -135,9 +135,10 @@ async fn try_request(
     if let Some(shards) = shards {
         let request = Request::new(Method::Replicas as u8, GroupId::CONTROL.0, Bytes::new())
             .answer_bytes_max(BODY_BYTES_MAX);
-        let count =
-            PeerAnswer::decode(fabric.call_chunked(member, request, JOIN_DEADLINE).await?)?.shards;
-        if count != 0 && count != shards {
+        let answer =
+            PeerAnswer::decode(fabric.call_chunked(member, request, JOIN_DEADLINE).await?)?;
+        let count = answer.shards;
+        if count != 0 && count != shards && !answer.shard_counts.contains(&shards) {
             return Ok(Reply::OtherShards(count));
         }
     }

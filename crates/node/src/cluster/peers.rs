@@ -87,8 +87,9 @@ impl Peers for FabricPeers {
             let response = self.gateway.answer(method as u8, group, body).await;
             return response.map_err(|error| TransportError::Refused(error.to_string()));
         }
+        let is_bulky = method.is_bulky(body.len());
         let mut request = Request::new(method as u8, group.0, body);
-        if method.is_bulky() {
+        if is_bulky {
             request = request.answer_bytes_max(BODY_BYTES_MAX);
         }
         self.fabric

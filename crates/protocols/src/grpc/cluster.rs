@@ -41,6 +41,24 @@ impl ClusterService for Api {
         self.set_state(request, NodeState::Removed).await
     }
 
+    async fn set_shards(
+        &self,
+        request: Request<proto::SetShardsRequest>,
+    ) -> Result<Response<proto::ClusterResponse>, Status> {
+        let (caller, request) = split(request);
+        let done = self.0.set_shards(&caller, request.shards).await;
+        respond(done.map(|()| proto::ClusterResponse {}))
+    }
+
+    async fn spread(
+        &self,
+        request: Request<proto::SpreadRequest>,
+    ) -> Result<Response<proto::ClusterResponse>, Status> {
+        let (caller, request) = split(request);
+        let done = self.0.spread(&caller, request).await;
+        respond(done.map(|()| proto::ClusterResponse {}))
+    }
+
     async fn transfer_leader(
         &self,
         request: Request<proto::TransferLeaderRequest>,

@@ -184,6 +184,8 @@ const TABLE: &[Endpoint] = &[
     rpc("/watershed.v1.ClusterService/Resume", ClusterAdmin).audited("node.resumed"),
     rpc("/watershed.v1.ClusterService/Remove", ClusterAdmin).audited("node.removed"),
     rpc("/watershed.v1.ClusterService/TransferLeader", ClusterAdmin).audited("leader.transferred"),
+    rpc("/watershed.v1.ClusterService/SetShards", ClusterAdmin).audited("shards.added"),
+    rpc("/watershed.v1.ClusterService/Spread", ClusterAdmin).audited("tenant.spread"),
 ];
 
 const fn get(path: &'static str, access: Access) -> Endpoint {

@@ -44,9 +44,12 @@ impl HotTier for StaleShards {
         trace: Option<&str>,
     ) -> Result<Vec<HotRange>, HotTierError> {
         let node = &self.shards.0;
-        let replicas = node.operator().replicas().await;
+        let replicas = node.operator().reports().await.replicas;
         let mut ranges = Vec::new();
-        for shard in node.ring().query_shards(tenant, trace.map(str::as_bytes)) {
+        for shard in node
+            .routing()
+            .query_shards(tenant, trace.map(str::as_bytes))
+        {
             if let Some(replica) = StaleReplica::newest(self.shards.shard(shard)?, &replicas) {
                 ranges.push(HotRange {
                     shard,

@@ -94,7 +94,7 @@ impl Streams {
                 self.token_of_events(&tenant, &request, &resumed).into(),
             ));
         }
-        let mut stream = self.open(tenant.clone(), request).await?;
+        let mut stream = self.open_with(tenant.clone(), request, false).await?;
         let erased = |cursor: &Cursor| {
             let shard = &self.node.shards()[usize::from(cursor.shard.0)];
             (cursor.shard, shard.known_erasure())

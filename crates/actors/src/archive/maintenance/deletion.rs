@@ -33,7 +33,7 @@ impl Work {
         let has_more = self.sweep(round, job).await? && job.run.caught_up < CATCH_UPS_MAX;
         // A round that failed may have deleted rows, too.
         if job.run.total.rows_removed > before || job.record.failures > 0 {
-            for shard in &self.shards {
+            for shard in self.shards.all() {
                 let recorded = shard.record_lake_change().await;
                 recorded.map_err(|error| Failed::Erasure(shard.id(), error))?;
             }
@@ -158,7 +158,7 @@ impl Work {
             }
             Ok(())
         };
-        join_all(self.shards.iter().map(in_shard))
+        join_all(self.shards.all().iter().map(in_shard))
             .await
             .into_iter()
             .collect()

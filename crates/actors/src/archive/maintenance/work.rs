@@ -13,7 +13,7 @@ use crate::Maintenance;
 use crate::archive::ArchiverMessage;
 use crate::objects::{ObjectError, ObjectLog};
 use crate::replica::ReadError;
-use crate::shard::ShardHandle;
+use crate::shards::Shards;
 
 /// The undeletable files that a record names. The others are left to orphan removal.
 pub(super) const UNDELETED_MAX: usize = 64;
@@ -58,7 +58,7 @@ pub(super) struct Work {
     pub(super) objects: ObjectLog,
     pub(super) lake: Arc<Lake>,
     pub(super) workers: Workers,
-    pub(super) shards: Vec<ShardHandle>,
+    pub(super) shards: Shards,
     pub(super) archiver: ActorRef<ArchiverMessage>,
     pub(super) shared: Arc<Shared>,
     pub(super) maintenance: Maintenance,
@@ -149,7 +149,7 @@ impl Work {
         total: &mut UpkeepStep,
     ) -> Result<Next, Failed> {
         let mut logged = Logged::default();
-        for shard in &self.shards {
+        for shard in self.shards.all() {
             let (_, ranges) = shard.staged().await?;
             logged
                 .files

@@ -5,7 +5,7 @@ use std::time::Duration;
 use ractor::ActorRef;
 use tokio::time::timeout;
 use watershed_hot::ScanRequest;
-use watershed_schema::Seq;
+use watershed_schema::{Positions, Seq};
 
 use super::{HubMessage, called};
 use crate::replica::{Page, ReadError};
@@ -22,9 +22,9 @@ pub(super) struct Watch {
 impl Watch {
     /// Runs until the shard has no sleepers.
     pub(super) async fn run(self, from: Seq) {
-        let mut next = Some(from);
+        let (mut next, mut generation) = (Some(from), 0);
         while let Some(at) = next {
-            let came = self.came(at).await;
+            let came = self.came(at, &mut generation).await;
             let id = self.shard.id();
             next = called(
                 self.hub
@@ -36,16 +36,21 @@ impl Watch {
         }
     }
 
-    /// Waits for events at or after `at`. Returns `None` after a while without any.
-    async fn came(&self, at: Seq) -> Option<Result<Page, ReadError>> {
+    /// Waits for events at or after `at`. Returns `None` at a later fence, or after a while without any.
+    async fn came(&self, at: Seq, generation: &mut u64) -> Option<Result<Page, ReadError>> {
         let mut positions = self.shard.watch();
-        let news = timeout(LOOK_AGAIN, positions.wait_for(|now| now.tail() > at))
+        let is_news = |now: &Positions| now.tail() > at || now.generation() > *generation;
+        let news = timeout(LOOK_AGAIN, positions.wait_for(is_news))
             .await
-            .map(|news| news.is_ok());
+            .map(|news| news.map(|now| *now).ok());
         match news {
-            Ok(true) => {}
+            Ok(Some(now)) if now.generation() > *generation => {
+                *generation = now.generation();
+                return None;
+            }
+            Ok(Some(_)) => {}
             // The replica went.
-            Ok(false) => tokio::time::sleep(LOOK_AGAIN).await,
+            Ok(None) => tokio::time::sleep(LOOK_AGAIN).await,
             Err(_nothing) => return None,
         }
         Some(self.shard.read(ScanRequest::from(at)).await)

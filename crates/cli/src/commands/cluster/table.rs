@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use watershed_client::{DescribeClusterResponse, NodeStatus, ReplicaStatus};
+use watershed_client::{DescribeClusterResponse, NodeStatus, ReplicaStatus, TenantStatus};
 
 pub(super) fn text(cluster: &DescribeClusterResponse) -> String {
     let mut text = format!("cluster {}\n", cluster.cluster_id);
@@ -60,9 +60,38 @@ pub(super) fn text(cluster: &DescribeClusterResponse) -> String {
     for replica in sorted(cluster) {
         line(&mut text, format_args!("{}", row(replica)));
     }
+    if !cluster.tenants.is_empty() {
+        text.push('\n');
+        text.push_str(&tenants(&cluster.tenants));
+    }
     text.push('\n');
     text.push_str(&problems(&cluster.outages, &cluster.warnings));
     line(&mut text, format_args!("next: {}", next(cluster)));
+    text
+}
+
+/// One line for each tenant, with its shards and their leaders.
+pub(super) fn tenants(tenants: &[TenantStatus]) -> String {
+    let names = tenants.iter().map(|one| one.tenant.len());
+    let chars = names.fold("tenant".len(), usize::max);
+    let mut text = format!("{:<chars$} {:>12} shard@leader\n", "tenant", "events/min");
+    for TenantStatus {
+        tenant,
+        shards,
+        leaders,
+        events_per_minute,
+    } in tenants
+    {
+        let places = shards
+            .iter()
+            .zip(leaders)
+            .map(|(shard, node)| format!("{shard}@{node}"));
+        let places = Vec::from_iter(places).join(" ");
+        line(
+            &mut text,
+            format_args!("{tenant:<chars$} {events_per_minute:>12} {places}"),
+        );
+    }
     text
 }
 
@@ -180,7 +209,13 @@ pub(super) fn json(cluster: &DescribeClusterResponse) -> String {
             "voters": replica.voters, "learners": replica.learners,
         })
     };
+    let tenant = |one: &TenantStatus| {
+        serde_json::json!({
+            "tenant": one.tenant, "shards": one.shards, "leaders": one.leaders, "events_per_minute": one.events_per_minute,
+        })
+    };
     let value = serde_json::json!({
+        "shards": cluster.shards, "tenants": cluster.tenants.iter().map(tenant).collect::<Vec<_>>(),
         "cluster_id": cluster.cluster_id, "nodes": cluster.nodes.iter().map(node).collect::<Vec<_>>(),
         "replicas": sorted(cluster).into_iter().map(replica).collect::<Vec<_>>(), "next_step": cluster.next_step,
         "outages": cluster.outages, "warnings": cluster.warnings, "minimum_version": release(&cluster.minimum_version),

@@ -1,7 +1,13 @@
 //! The planner against a model of a cluster.
 
 use super::*;
+use std::sync::Arc;
+
+use watershed_schema::proto::control_command::Command;
+use watershed_schema::proto::{AddShards, AssignShard, RoutingChange};
+
 use crate::control::Node;
+use crate::{CONTROL_REVISION, Routing, minimum_for};
 
 /// A cluster that executes each step at once.
 struct Model {
@@ -24,6 +30,8 @@ impl Model {
         let view = ControlView {
             replicas: 3,
             shards: vec![vec![NodeId(1)]; usize::from(shards)],
+            routing: Arc::new(Routing::new(shards)),
+            minimum: minimum_for(CONTROL_REVISION).expect("known"),
             ..ControlView::default()
         };
         let seen = groups.map(|group| (group, first.clone())).collect();
@@ -75,7 +83,7 @@ impl Model {
     /// Steps until nothing is left to do.
     fn settle(&mut self) -> &mut Self {
         self.moved = 0;
-        for _ in 0..2_000 {
+        for _ in 0..5_000 {
             let Some(step) = next_step(&self.view, &self.alive, &self.silent, &self.seen) else {
                 return self;
             };
@@ -125,12 +133,65 @@ impl Model {
                 assert!(now.voters.contains(&to) && now.leader != to);
                 now.leader = to;
             }
+            Step::Use { shards } => self.reroute(RoutingChange {
+                shards: shards.into(),
+                ..RoutingChange::default()
+            }),
+            Step::Spread { tenant, places } => self.reroute(RoutingChange {
+                tenant: tenant.to_string(),
+                places: places.iter().map(|shard| shard.0.into()).collect(),
+                ..RoutingChange::default()
+            }),
             Step::Retire { node, state } => {
                 let votes = self.seen.values().any(|seen| seen.voters.contains(&node));
                 assert!(state == NodeState::Draining || !votes, "a voter is removed");
                 self.view.nodes.get_mut(&node).expect("known").state = state;
             }
         }
+    }
+
+    fn reroute(&mut self, change: RoutingChange) {
+        self.view.apply(Command::Reroute(change)).expect("fits");
+    }
+
+    /// Adds shards, which have no leaders yet.
+    fn add_shards(&mut self, count: usize) {
+        let mut all = self.view.shards.clone();
+        all.resize(count, Vec::new());
+        let placed = (0..)
+            .zip(balanced(&all, &self.view.members(), 3))
+            .skip(self.view.shards.len());
+        let shards = placed.map(|(shard, nodes)| AssignShard {
+            shard,
+            nodes: nodes.iter().map(|node| node.0).collect(),
+        });
+        self.view
+            .apply(Command::AddShards(AddShards {
+                shards: shards.collect(),
+            }))
+            .expect("fits");
+    }
+
+    fn elect(&mut self, shards: std::ops::Range<u16>) {
+        for shard in shards.map(ShardId) {
+            let voters = BTreeSet::from_iter(self.view.replicas_of(shard).iter().copied());
+            let leader = *voters.first().expect("a node");
+            self.seen
+                .insert(GroupId::of_shard(shard), Seen { leader, voters });
+        }
+    }
+
+    /// Spreads a tenant as its rate demands, and returns the leaders of its shards.
+    fn spread(&mut self, tenant: &TenantId, rate: u64, threshold: u64) -> Vec<NodeId> {
+        let rates = BTreeMap::from([(tenant.clone(), rate)]);
+        if let Some(step) = spread_step(&self.view, &rates, threshold, &self.seen) {
+            self.carry_out(step);
+        }
+        let shards = self.view.routing.layout(tenant).shards();
+        shards
+            .iter()
+            .map(|shard| self.seen[&GroupId::of_shard(*shard)].leader)
+            .collect()
     }
 
     /// It is dead, and given up.
@@ -339,5 +400,81 @@ fn every_node_becomes_ready_and_stays_so_when_another_is_down() {
         model.join(nodes + 1);
         assert!(!model.is_ready(nodes + 1));
         assert!(model.settle().is_ready(nodes + 1));
+    }
+}
+
+#[test]
+fn replicas_and_leaders_differ_by_one_after_more_shards_and_more_nodes() {
+    for (nodes, shards) in [(5, 16), (6, 12), (7, 128), (20, 200)] {
+        let mut model = Model::founded(4);
+        (2..nodes).for_each(|node| model.join(node));
+        model.settle().add_shards(shards.into());
+        model.elect(4..shards - 1);
+        assert_eq!(
+            model.settle().view.routing.shards(),
+            4,
+            "one has no leader yet"
+        );
+        model.elect(shards - 1..shards);
+        assert_eq!(model.settle().view.routing.shards(), shards);
+        model.join(nodes);
+        assert!(model.settle().placed());
+        assert!(
+            model.moved as u64 <= u64::from(shards) * 3 / nodes + 1,
+            "{}",
+            model.moved
+        );
+        let replicas =
+            BTreeSet::from_iter((1..=nodes).map(|node| model.view.shards_of(NodeId(node)).count()));
+        let leads = BTreeSet::from_iter((1..=nodes).map(|node| model.leads(node)));
+        for counts in [replicas, leads] {
+            assert!(
+                counts.last().unwrap() - counts.first().unwrap() <= 1,
+                "{nodes} nodes: {counts:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn tenant_gets_the_shards_that_its_rate_needs_on_different_leaders() {
+    let (mut model, tenant) = (Model::of(5), TenantId::default());
+    assert_eq!(model.spread(&tenant, 1_000_000, 0).len(), 1, "turned off");
+    for (rate, shards) in [(100, 1), (101, 2), (300, 3), (10, 3), (1_000_000, 5)] {
+        let leaders = model.spread(&tenant, rate, 100);
+        assert_eq!(
+            (leaders.len(), BTreeSet::from_iter(&leaders).len()),
+            (shards, shards),
+            "{rate}"
+        );
+    }
+    assert_eq!(
+        Model::of(1).spread(&tenant, 1_000_000, 100).len(),
+        1,
+        "one node gains nothing"
+    );
+}
+
+#[test]
+fn shards_of_a_tenant_get_different_leaders_again_after_a_failure() {
+    let (mut model, tenant) = (Model::of(3), TenantId::default());
+    model.spread(&tenant, 300, 100);
+    model.fall_silent(2);
+    model.silent.clear();
+    let leaders = model.settle().spread(&tenant, 0, 100);
+    assert_eq!(BTreeSet::from_iter(leaders).len(), 3);
+    assert!((1..=3).all(|node| (5..=6).contains(&model.leads(node))));
+}
+
+#[test]
+fn beside_release_0_1_2_replicas_go_where_its_nodes_wait_for_them() {
+    let mut model = Model::founded(16);
+    model.view.minimum = minimum_for(4).expect("known");
+    (2..=5).for_each(|node| model.join(node));
+    for (shard, nodes) in (0..).map(ShardId).zip(model.settle().view.shards.clone()) {
+        assert_eq!(
+            BTreeSet::from_iter(nodes),
+            BTreeSet::from_iter(place(shard, &model.view.members(), 3))
+        );
     }
 }

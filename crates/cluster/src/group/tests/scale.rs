@@ -13,7 +13,10 @@ use watershed_schema::{GroupId, NodeId, ShardId};
 use super::cluster::Cluster;
 use super::net::Net;
 use crate::control::Node;
-use crate::{ControlView, Group, Role, Seen, Step, next_step, place};
+use crate::{
+    CONTROL_REVISION, ControlView, Group, Role, Routing, Seen, Step, balanced, minimum_for,
+    next_step,
+};
 
 struct Simulation {
     view: ControlView,
@@ -92,10 +95,16 @@ impl Simulation {
                 .expect("added");
         }
         let mut groups = BTreeMap::from([(GroupId::CONTROL, control)]);
-        for shard in (0..count * 256 / 25).map(ShardId) {
-            let voters = place(shard, &view.members(), view.replicas);
-            groups.insert(GroupId::of_shard(shard), found(&voters).await);
-            view.shards.push(voters);
+        let shards = count * 256 / 25;
+        view.minimum = minimum_for(CONTROL_REVISION).expect("known");
+        view.routing = Routing::new(shards).into();
+        view.shards = balanced(
+            &vec![Vec::new(); shards.into()],
+            &view.members(),
+            view.replicas,
+        );
+        for (shard, voters) in (0..).map(ShardId).zip(&view.shards) {
+            groups.insert(GroupId::of_shard(shard), found(voters).await);
         }
         join_all(groups.values().map(|group| group.write(0..1))).await;
         Self {
@@ -161,7 +170,7 @@ impl Simulation {
                         .await;
                     all.insert(group, seen(cluster));
                 }
-                Some(Step::Transfer { .. } | Step::Retire { .. }) | None => return steps,
+                Some(_) | None => return steps,
             }
         }
         panic!("the placement does not settle");

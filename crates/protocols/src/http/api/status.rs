@@ -3,7 +3,6 @@
 use axum::extract::State;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use watershed_access::Access;
 use watershed_schema::proto::{self, ReplayDeadLettersResponse};
 use watershed_service::Refusal;
 
@@ -102,6 +101,18 @@ part_of_message! {
 }
 
 part_of_message! {
+    /// The shards and the rate of a tenant.
+    TenantStatus {
+        tenant: String,
+        /// The shards that get its new events.
+        shards: Vec<u32>,
+        /// The nodes that lead them; 0 for a shard without a leader.
+        leaders: Vec<u64>,
+        events_per_minute: u64,
+    }
+}
+
+part_of_message! {
     /// A version of the table. Counts that its writer did not record are null.
     LakeSnapshot {
         id: i64,
@@ -147,6 +158,8 @@ struct Status {
     pg_port: Option<u16>,
     /// The tenant that the key or the header selects; null if the name is not valid.
     tenant: Option<String>,
+    /// The shards that get its new events.
+    tenant_shards: Vec<u32>,
     /// The events on this node that are not archived yet. At the limit it refuses writes.
     archive_backlog_bytes: u64,
     archive_backlog_max_bytes: u64,
@@ -169,6 +182,10 @@ struct Cluster {
     nodes: Vec<NodeStatus>,
     /// The replicas of the nodes that responded.
     replicas: Vec<ReplicaStatus>,
+    /// The number of shards in use.
+    shards: u32,
+    /// The tenants that were spread and the 20 busiest, busiest first.
+    tenants: Vec<TenantStatus>,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -196,14 +213,14 @@ async fn status(
     caller: Authenticated,
 ) -> Result<Sorted<Status>, ApiError> {
     let status = context.service.status(&caller)?;
-    let tenant = caller.tenant_for(Access::Query).ok();
     Ok(sorted(Status {
         version: status.version,
         node: status.node,
         control_leader_node: status.control_leader_node,
         grpc_port: context.settings.grpc_port,
         pg_port: context.settings.pg_port,
-        tenant: tenant.map(|tenant| tenant.as_str().to_owned()),
+        tenant: Some(status.tenant).filter(|tenant| !tenant.is_empty()),
+        tenant_shards: status.tenant_shards,
         archive_backlog_bytes: status.archive_backlog_bytes,
         archive_backlog_max_bytes: status.archive_backlog_max_bytes,
         archive_failing: status.archive_failing,
@@ -224,6 +241,8 @@ async fn cluster(
         warnings: cluster.warnings,
         nodes: NodeStatus::all(cluster.nodes),
         replicas: ReplicaStatus::all(cluster.replicas),
+        shards: cluster.shards,
+        tenants: TenantStatus::all(cluster.tenants),
     }))
 }
 
