@@ -1,14 +1,16 @@
 """Measures what a cluster costs and carries.
 
-    python bench/scaling.py target/release/watershed [--earlier BINARY] [--only WORD]
+    python bench/scaling.py target/release/watershed [--earlier BINARY] [--only PATTERN] [--rounds 3]
 
 Paced cases send spans in traces of four to all nodes in turn, and count the CPU time and the bytes
 written until all are archived, less those of the idle cluster. Saturated cases limit each node to
-a fifth of a core, and need root and cgroup v1. `--earlier` is measured on one node too.
+a fifth of a core, and need root and cgroup v1. `--earlier` is measured on one node too. Paced cases run in
+turn for several rounds, and the round with the least CPU time counts.
 """
 
 import argparse
 import json
+import re
 import subprocess
 import sys
 import tempfile
@@ -22,7 +24,7 @@ from typing import Any
 from cgroups import limited
 from node import Node, free_address, print_report, serve, wait_until
 
-PACED_S = 16
+PACED_S = 12
 # Spans a request, and a second.
 LARGE, SMALL = (512, 4_096), (20, 1_200)
 SHARE_US = 20_000
@@ -75,8 +77,8 @@ def send(sender: str, nodes: list[Node], flags: list[str], stagger_s: float = 0)
 
 def paced(sender: str, binary: str, size: int, load: tuple[int, int], settings: list[str]) -> Report:
     batch, rate = load
-    with cluster(binary, size, [f"flush_interval={PACED_S + 4}s", *settings]) as nodes:
-        idle, before = idle_cores(nodes, 5), used(nodes)
+    with cluster(binary, size, [f"flush_interval={PACED_S + 3}s", *settings]) as nodes:
+        idle, before = idle_cores(nodes, 3), used(nodes)
         flags = [f"--seconds={PACED_S}", f"--batch={batch}", f"--rate={rate // size}", "--connections=1"]
         spans = send(sender, nodes, flags, batch / rate)
         for node in nodes:
@@ -87,7 +89,7 @@ def paced(sender: str, binary: str, size: int, load: tuple[int, int], settings: 
 
 def idle(binary: str, shards: int) -> Report:
     with cluster(binary, 3, [f"shards={shards}"]) as nodes:
-        return {"cores": round(idle_cores(nodes, 20), 4)}
+        return {"cores": round(idle_cores(nodes, 15), 4)}
 
 
 def saturated(binary: str, size: int) -> Report:
@@ -97,7 +99,7 @@ def saturated(binary: str, size: int) -> Report:
         return {"spans_per_s": spans // 30, "shards": len(status(nodes)["tenants"][0]["shards"])}
 
 
-def main(binary: str, earlier: str | None, only: str) -> None:
+def main(binary: str, earlier: str | None, only: str, rounds: int) -> None:
     cases = {}
     for load in LARGE, SMALL:
         run = partial(paced, binary, binary, load=load)
@@ -110,10 +112,12 @@ def main(binary: str, earlier: str | None, only: str) -> None:
     cases["512 spans, three nodes, 128 shards, by threshold"] = partial(paced, binary, binary, 3, LARGE, by_threshold)
     cases |= {f"idle, {shards} shards": partial(idle, binary, shards) for shards in (4, 128)}
     cases |= {f"saturated, {size} nodes": partial(saturated, binary, size) for size in (3, 6)}
-    report = {}
-    for name in filter(lambda name: only in name, cases):
-        report[name] = cases[name]()
-        print(name, report[name], file=sys.stderr)
+    report: dict[str, Report] = {}
+    for number in range(rounds):
+        for name in (name for name in cases if re.search(only, name) and (number == 0 or "spans" in name)):
+            result = cases[name]()
+            print(name, result, file=sys.stderr)
+            report[name] = min(result, report.get(name, result), key=lambda one: one.get("cpu_us_per_span", 0))
     print_report(report)
 
 
@@ -122,4 +126,5 @@ if __name__ == "__main__":
     parser.add_argument("binary")
     parser.add_argument("--earlier")
     parser.add_argument("--only", default="")
+    parser.add_argument("--rounds", type=int, default=3)
     main(**vars(parser.parse_args()))

@@ -13,6 +13,7 @@ use watershed_schema::{GroupId, NodeId, ShardId};
 
 use crate::control::ControlHandle;
 use crate::replica::Replica;
+use crate::route::Route;
 
 /// A missing leader or a stalled disk is an outage after this time; an election takes less.
 const GRACE: Duration = Duration::from_secs(3);
@@ -62,6 +63,29 @@ impl ReplicaHealth {
 }
 
 impl GroupHealth {
+    pub(crate) fn of(route: &Route, id: GroupId) -> Self {
+        let voters = route.voters_of(id);
+        Self {
+            id,
+            unreachable: voters
+                .iter()
+                .copied()
+                .filter(|node| !route.is_reachable(*node))
+                .collect(),
+            voters,
+            replica: route.member_of(id).as_ref().map(ReplicaHealth::of),
+        }
+    }
+
+    /// Whether the group may be committing entries that this node does not receive.
+    pub(crate) fn is_cut_off(&self) -> bool {
+        // With a hanging disk, streams read from the other nodes.
+        let is_silent =
+            |replica: &ReplicaHealth| replica.silence >= CUT_OFF && replica.stalled_for.is_zero();
+        self.voters.len() > 1
+            && (!self.has_quorum() || self.replica.as_ref().is_some_and(is_silent))
+    }
+
     fn reachable(&self) -> usize {
         self.voters.len() - self.unreachable.len()
     }
@@ -127,15 +151,7 @@ impl Health {
     pub(crate) fn of(control: &ControlHandle) -> Self {
         let (route, view) = (control.route(), control.view());
         let is_unreachable = |node: &NodeId| !route.is_reachable(*node);
-        let group = |id| {
-            let voters = route.voters_of(id);
-            GroupHealth {
-                id,
-                unreachable: voters.iter().copied().filter(is_unreachable).collect(),
-                voters,
-                replica: route.member_of(id).as_ref().map(ReplicaHealth::of),
-            }
-        };
+        let group = |id| GroupHealth::of(route, id);
         let shards = (0..view.routing.shards())
             .map(ShardId)
             .map(GroupId::of_shard);
@@ -181,17 +197,6 @@ impl Health {
                 .groups
                 .iter()
                 .all(|group| group.replica.is_none() || group.outage().is_none())
-    }
-
-    /// Whether the cluster may be storing events that this node does not receive.
-    #[must_use]
-    pub fn is_cut_off(&self) -> bool {
-        let control = &self.groups[0];
-        // With a hanging disk, streams read from the other nodes.
-        let is_silent =
-            |replica: &ReplicaHealth| replica.silence >= CUT_OFF && replica.stalled_for.is_zero();
-        control.voters.len() > 1
-            && (!control.has_quorum() || control.replica.as_ref().is_some_and(is_silent))
     }
 
     /// Whether every group has a quorum.

@@ -12,7 +12,7 @@ use watershed_hot::Store;
 use watershed_schema::{GroupId, NodeId, ShardId};
 
 use crate::local::Local;
-use crate::replica::{Replica, actor, machine};
+use crate::replica::{Parts, Replica, actor, machine};
 use crate::store::{Disk, GroupStore};
 use crate::{Peers, StartError, Storage};
 
@@ -78,7 +78,7 @@ impl Opening {
             self.supervisor.clone(),
         )
         .await?;
-        self.local.open_replica(Replica {
+        self.local.open_replica(Replica(Arc::new(Parts {
             id,
             me: self.me,
             actor,
@@ -88,7 +88,7 @@ impl Opening {
             committed,
             backlog,
             storage: self.storage.clone(),
-        });
+        })));
         Ok(())
     }
 

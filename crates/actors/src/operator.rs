@@ -19,7 +19,7 @@ use watershed_schema::proto::{
 use watershed_schema::{GroupId, NodeId, TenantId};
 
 use crate::control::ControlHandle;
-use crate::health::{Health, group_names};
+use crate::health::{GroupHealth, Health, group_names};
 use crate::route::Route;
 use crate::shard::ShardHandle;
 use crate::shards::Shards;
@@ -160,6 +160,12 @@ impl Operator {
                 .fetch_or(health.awaited.is_empty(), Ordering::Relaxed);
         }
         health
+    }
+
+    /// Whether the cluster may be storing events that this node does not receive.
+    #[must_use]
+    pub fn is_cut_off(&self) -> bool {
+        GroupHealth::of(self.control.route(), GroupId::CONTROL).is_cut_off()
     }
 
     /// Returns when the control log records that this node was removed.

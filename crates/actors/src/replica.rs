@@ -44,7 +44,18 @@ const LOOK_AGAIN: Duration = Duration::from_millis(2);
 
 /// Cheap to clone.
 #[derive(Clone)]
-pub struct Replica {
+pub struct Replica(pub(crate) Arc<Parts>);
+
+impl std::ops::Deref for Replica {
+    type Target = Parts;
+
+    fn deref(&self) -> &Parts {
+        &self.0
+    }
+}
+
+/// The parts of a [`Replica`].
+pub struct Parts {
     pub(crate) id: ShardId,
     pub(crate) me: NodeId,
     pub(crate) actor: ActorRef<ShardMessage>,
@@ -105,8 +116,9 @@ impl Replica {
         self.group.live_status()
     }
 
-    /// Watches the positions.
+    /// Watches the positions. For a few seconds the leader then reports each commit at once.
     pub(crate) fn watch(&self) -> watch::Receiver<Positions> {
+        self.group.note_reader();
         self.committed.watch()
     }
 

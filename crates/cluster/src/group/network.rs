@@ -4,7 +4,7 @@ mod pipeline;
 
 use std::future::Future;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -58,6 +58,7 @@ impl Network {
             peers: self.clone(),
             to: NodeId(target),
             ordered,
+            is_unread: Arc::default(),
         }
     }
 }
@@ -81,6 +82,8 @@ pub(crate) struct Peer {
     peers: Network,
     to: NodeId,
     ordered: bool,
+    /// As the follower last reported.
+    is_unread: Arc<AtomicBool>,
 }
 
 impl Peer {
@@ -103,6 +106,7 @@ impl Peer {
             last,
         } = encoded;
         let appended: AppendResponse = self.exchange(kind, body, APPEND_DEADLINE).await?;
+        self.is_unread.store(appended.is_unread, Ordering::Relaxed);
         match (appended.outcome(), prev) {
             (Outcome::Durable, _) => Ok(Ok(last)),
             (Outcome::Conflict, Some(log_id)) => {

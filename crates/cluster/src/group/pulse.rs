@@ -40,6 +40,8 @@ pub(super) struct Heart {
     pub(super) raft: Raft<Types, RaftMachine>,
     /// The last contact with the group through Raft, or the start of the replica.
     pub(super) contact: Mutex<Instant>,
+    /// When a reader last waited for commits.
+    pub(super) read_at: Mutex<Instant>,
     pub(super) sleep: Sleep,
     pub(super) writes: Arc<Writes>,
     pub(super) catch_up: Arc<CatchUp>,
@@ -76,6 +78,7 @@ impl Pulse {
             group,
             raft,
             contact: Mutex::new(Instant::now()),
+            read_at: Mutex::new(Instant::now()),
             sleep: Sleep::new(),
             writes,
             catch_up,

@@ -1,6 +1,7 @@
 //! Handles Raft messages from other replicas.
 
 use std::task::Poll;
+use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver as _;
@@ -9,7 +10,8 @@ use openraft::raft::{
     VoteResponse,
 };
 use openraft::type_config::alias::SnapshotMetaOf;
-use watershed_schema::{NodeId, Term};
+use tokio::time::Instant;
+use watershed_schema::{GroupId, NodeId, Term};
 
 use super::types::{Types, Vote, leader_of};
 use super::wire::{
@@ -17,6 +19,8 @@ use super::wire::{
 };
 use super::{Group, GroupError, stopped};
 use crate::transport::RaftCall;
+
+const READER_AGE_MAX: Duration = Duration::from_secs(3);
 
 impl Group {
     /// Carries out a call of another replica; the answer is for the transport to bring back. Calls of one sender may
@@ -36,6 +40,16 @@ impl Group {
                 &self.heart.pulse.answer(&wire::decode(&body)?),
             )),
         }
+    }
+
+    /// Tells the leader that this follower wants each commit at once, until a few seconds after the last call.
+    /// Otherwise a shard's follower learns of it with the next append or heartbeat, which halves its messages.
+    pub fn note_reader(&self) {
+        *self.heart.read_at.lock() = Instant::now();
+    }
+
+    fn is_unread(&self) -> bool {
+        self.heart.group != GroupId::CONTROL && self.heart.read_at.lock().elapsed() > READER_AGE_MAX
     }
 
     async fn receive_append(&self, body: &Bytes) -> Result<Bytes, GroupError> {
@@ -81,7 +95,7 @@ impl Group {
         if answer.is_ok() && self.catch_up.is_reached(committed, last) {
             self.join_elections().await?;
         }
-        Ok(wire::encode(&appended(&answer)))
+        Ok(wire::encode(&appended(&answer, self.is_unread())))
     }
 
     async fn receive_vote(&self, kind: RaftCall, body: &Bytes) -> Result<Bytes, GroupError> {
@@ -159,7 +173,7 @@ impl Group {
     }
 }
 
-fn appended(answer: &AppendResult<Types>) -> AppendResponse {
+fn appended(answer: &AppendResult<Types>, is_unread: bool) -> AppendResponse {
     let (outcome, vote): (_, Option<&Vote>) = match answer {
         Ok(_) => (Outcome::Durable, None),
         Err(AppendError::Conflict { .. }) => (Outcome::Conflict, None),
@@ -168,6 +182,7 @@ fn appended(answer: &AppendResult<Types>) -> AppendResponse {
     AppendResponse {
         outcome: outcome.into(),
         vote: vote.map(wire::ballot),
+        is_unread,
     }
 }
 

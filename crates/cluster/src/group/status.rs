@@ -128,14 +128,15 @@ impl Group {
     /// This replica's view of its group.
     #[must_use]
     pub fn status(&self) -> Status {
-        let metrics = self.raft.metrics().borrow_watched().clone();
+        let (durable, metrics) = (self.durable(), self.raft.metrics());
+        let metrics = metrics.borrow_watched();
         let members = metrics.membership_config.membership();
         Status {
             role: role(&metrics),
             term: Term(metrics.current_term),
             leader: leader_of(metrics.current_leader, metrics.id, metrics.state),
             last: metrics.last_log_index.map(Lsn),
-            durable: self.durable(),
+            durable,
             committed: lsn(metrics.cluster_committed.max(metrics.local_committed)),
             applied: lsn(metrics.last_applied),
             purged: lsn(metrics.purged),

@@ -50,7 +50,7 @@ pub(super) async fn report(reporter: &HealthReporter, is_ready: bool) {
 pub(super) async fn watch_contact(node: &Node, streams: &Streams) -> Infallible {
     loop {
         sleep(QUORUM_CHECK).await;
-        streams.set_cut_off(node.operator().health().is_cut_off());
+        streams.set_cut_off(node.operator().is_cut_off());
     }
 }
 

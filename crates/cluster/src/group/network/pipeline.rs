@@ -1,6 +1,7 @@
 //! Appends to one follower, several on the way at once, answered in their order.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use futures::{Stream, StreamExt as _};
 use openraft::OptionalSend;
@@ -22,7 +23,15 @@ where
 {
     let window = Arc::new(Semaphore::new(WINDOW_BYTES as usize));
     let mut place = peer.first_place();
-    let permitted = input.then(move |rpc| {
+    let (is_unread, mut is_first) = (Arc::clone(&peer.is_unread), true);
+    // After the first, an append without entries only reports a commit, and needs no answer.
+    let needed = input.filter(move |rpc| {
+        let is_probe = std::mem::take(&mut is_first);
+        std::future::ready(
+            is_probe || !rpc.entries.is_empty() || !is_unread.load(Ordering::Relaxed),
+        )
+    });
+    let permitted = needed.then(move |rpc| {
         let (encoded, window) = (encode(rpc, place), Arc::clone(&window));
         if let Some(place) = &mut place {
             place.number += 1;

@@ -171,3 +171,25 @@ async fn a_body_that_is_not_understood_is_refused() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn only_a_follower_with_a_reader_gets_a_message_for_each_commit() {
+    let cluster = Cluster::start(3).await;
+    let leader = cluster.leader().await;
+    let follower = &cluster.at(cluster.others(leader)[0]).group;
+    let empty_appends = || cluster.net.traffic().calls[&(RaftCall::Heartbeat as u8)];
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    for (first, has_reader) in [(0, false), (50, true)] {
+        let (before, began) = (empty_appends(), tokio::time::Instant::now());
+        for number in first..first + 50 {
+            has_reader.then(|| follower.note_reader());
+            cluster.propose(leader, number).await.expect("committed");
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        let heartbeats = 2 * (u64::try_from(began.elapsed().as_millis()).expect("short") / 100 + 2);
+        let least = if has_reader { 45 } else { 0 };
+        let sent = empty_appends() - before;
+        assert!((least..=least + 5 + heartbeats).contains(&sent), "{sent}");
+        cluster.check(&Vec::from_iter(0..first + 50), &[]).await;
+    }
+}
