@@ -65,14 +65,22 @@ def idle_cores(nodes: list[Node], seconds: int) -> float:
     return (used(nodes)[1] - before[1]) / 1000 / seconds
 
 
-def send(sender: str, nodes: list[Node], flags: list[str], stagger_s: float = 0) -> int:
-    """Runs a sender for each node, and returns the spans that were acknowledged."""
+def start_senders(sender: str, nodes: list[Node], flags: list[str], stagger_s: float = 0) -> list[subprocess.Popen[bytes]]:
     senders = []
     for node in nodes:
         command = [sender, "bench", "ingest", f"--endpoint={node.grpc_url}", f"--pid={node.pid}", *flags]
-        senders.append(subprocess.Popen(command, stdout=subprocess.PIPE))
+        senders.append(subprocess.Popen(command, stdout=subprocess.DEVNULL))
         time.sleep(stagger_s)
-    return sum(json.loads(one.communicate()[0])["records"] for one in senders)
+    return senders
+
+
+def stored(nodes: list[Node]) -> int:
+    """The events in all shards."""
+    tails: dict[int, int] = {}
+    for replica in status(nodes)["replicas"]:
+        if replica["shard"] is not None:
+            tails[replica["shard"]] = max(replica["tail_seq"], tails.get(replica["shard"], 0))
+    return sum(tail - 1 for tail in tails.values())
 
 
 def paced(sender: str, binary: str, size: int, load: tuple[int, int], settings: list[str]) -> Report:
@@ -80,10 +88,12 @@ def paced(sender: str, binary: str, size: int, load: tuple[int, int], settings: 
     with cluster(binary, size, [f"flush_interval={PACED_S + 3}s", *settings]) as nodes:
         idle, before = idle_cores(nodes, 3), used(nodes)
         flags = [f"--seconds={PACED_S}", f"--batch={batch}", f"--rate={rate // size}", "--connections=1"]
-        spans = send(sender, nodes, flags, batch / rate)
+        for one in start_senders(sender, nodes, flags, batch / rate):
+            one.wait()
         for node in nodes:
             node.wait_until_archived()
         seconds, cpu_ms, written = (new - old for old, new in zip(before, used(nodes)))
+        spans = stored(nodes)
         return {"cpu_us_per_span": round((cpu_ms - idle * seconds * 1000) * 1000 / spans, 1), "kib_per_request": round(written / 1024 / spans * batch)}
 
 
@@ -94,9 +104,16 @@ def idle(binary: str, shards: int) -> Report:
 
 def saturated(binary: str, size: int) -> Report:
     with cluster(binary, size, [], is_limited=True) as nodes:
-        send(binary, nodes, ["--seconds=60"])
-        spans = send(binary, nodes, ["--seconds=30"])
-        return {"spans_per_s": spans // 30, "shards": len(status(nodes)["tenants"][0]["shards"])}
+        senders = start_senders(binary, nodes, ["--seconds=200"])
+        # The tenant is spread by the events of a minute.
+        time.sleep(70)
+        before, started = stored(nodes), time.monotonic()
+        time.sleep(40)
+        rate = (stored(nodes) - before) / (time.monotonic() - started)
+        for one in senders:
+            one.kill()
+            one.wait()
+        return {"spans_per_s": round(rate), "shards": len(status(nodes)["tenants"][0]["shards"])}
 
 
 def main(binary: str, earlier: str | None, only: str, rounds: int) -> None:

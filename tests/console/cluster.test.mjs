@@ -40,6 +40,8 @@ test("a live tail resumes on another node with every event once, and the dead no
   await page.locator("tr", { hasText: "zone-a" }).getByText("unreachable").waitFor();
   await page.getByText(/node \d+ down/).waitFor();
   await page.locator(".alert.warn").first().waitFor();
+  const tenant = page.locator("table", { hasText: "Events per minute" }).locator("tr", { hasText: "default" });
+  await tenant.getByText(/^node \d+$/).waitFor();
   await page.goto("about:blank");
 });
 

@@ -33,7 +33,8 @@ const GROWTH: [Change; 5] = [
 pub(super) async fn run(tenants: Vec<String>, shared: Arc<Shared>) {
     let (mut random, mut done) = (Random::new(shared.seed, STREAM), 0);
     while !shared.senders_stop.load(Ordering::Relaxed) {
-        sleep(Duration::from_millis(random.between(200, 3_000))).await;
+        let longest_ms = if done < GROWTH.len() { 3_000 } else { 15_000 };
+        sleep(Duration::from_millis(random.between(200, longest_ms))).await;
         let count = u32::try_from(random.between(1, 9)).unwrap_or(1);
         let any = Change::Spread(random.place(tenants.len()), count);
         let change = GROWTH.get(done).copied().unwrap_or(any);

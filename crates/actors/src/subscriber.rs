@@ -47,8 +47,8 @@ pub struct Course {
     pub cursors: Vec<Cursor>,
     /// The generation of the routing that names these shards.
     pub generation: u64,
-    /// The starts of later generations, oldest first. All shards are read up to one before any is
-    /// read beyond it, so that a key which has moved keeps its order.
+    /// For each change of the routing, oldest first: its position in the shards that it concerns. All of
+    /// them are read up to there before any is read on, so that a key which has moved keeps its order.
     pub cuts: VecDeque<Vec<Cursor>>,
 }
 
@@ -215,16 +215,16 @@ impl Subscriber {
 
     /// The position in a shard before which the next step ends.
     fn cut(&self, shard: ShardId) -> Seq {
-        let mut cut = self.cuts.front().into_iter().flatten();
+        let mut cut = self.cuts.iter().flatten();
         cut.find(|cursor| cursor.shard == shard)
             .map_or(Seq(u64::MAX), |cursor| cursor.next)
     }
 
     /// Drops the first cut if all shards have reached it. Otherwise this node lacks some of their events.
     async fn pass_cut(&mut self) -> Result<(), ReadError> {
-        let mut follows = self.follows.iter();
-        match follows.find(|follow| follow.next < self.cut(follow.shard.id())) {
-            Some(behind) => drop(behind.shard.read_index().await?),
+        let mut first = self.cuts.front().into_iter().flatten();
+        match first.find(|cursor| self.position(cursor.shard) < Some(cursor.next)) {
+            Some(behind) => drop(self.shards.get(behind.shard).read_index().await?),
             None => drop(self.cuts.pop_front()),
         }
         Ok(())

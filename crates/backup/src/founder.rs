@@ -132,10 +132,9 @@ pub(crate) fn seed_control(
     for shard in &mut state.shards {
         shard.nodes = vec![NODE.0];
     }
-    recorded::shards(
-        &config.data_dir,
-        Routing::of(&state).shard_counts().next().unwrap_or(1),
-    )?;
+    let routing = Routing::of(&state);
+    recorded::shards(&config.data_dir, routing.shard_counts().next().unwrap_or(1))?;
+    recorded::growth(&config.data_dir, &routing)?;
     let logs = config.data_dir.join("shards");
     fs::create_dir_all(&logs)?;
     SeededLog::control(&control_file(&logs), NODE, &state)?;

@@ -120,7 +120,17 @@ impl DataFolder {
             watershed_actors::seed::control_file(&self.path.join("shards")),
         ];
         let files = Arc::new(files.map(|file| (inode(&file), file)));
+        let mut recorded_shards = 0;
         loop {
+            let routing = node.routing();
+            if routing.shards() != recorded_shards {
+                let (path, shards) = (self.path.clone(), routing.shards());
+                let written =
+                    tokio::task::spawn_blocking(move || recorded::growth(&path, &routing));
+                if let Ok(Ok(())) = written.await {
+                    recorded_shards = shards;
+                }
+            }
             let (node, files) = (node.clone(), Arc::clone(&files));
             let checked = tokio::task::spawn_blocking(move || {
                 if let Some((_, file)) = files

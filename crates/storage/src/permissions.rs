@@ -8,7 +8,7 @@ use std::path::Path;
 use rustix::fs::Mode;
 
 /// The entries that a node creates in its data folder.
-const OWN_ENTRIES: [&str; 10] = [
+const OWN_ENTRIES: [&str; 11] = [
     "cluster.id",
     "folder.json",
     "lake",
@@ -17,6 +17,7 @@ const OWN_ENTRIES: [&str; 10] = [
     "node.json",
     "reserve",
     "shards",
+    "shards.added",
     "shards.count",
     "tenants.spread",
 ];

@@ -5,10 +5,11 @@ use std::path::Path;
 
 use crate::durable::write_durably;
 use anyhow::Context as _;
-use watershed_actors::recovery::StoredControl;
+use watershed_actors::Routing;
 use watershed_schema::TenantId;
 
 pub(crate) const SHARDS_FILE: &str = "shards.count";
+const ADDED_FILE: &str = "shards.added";
 
 /// Records the number of shards, unless one is recorded. Opening the folder later refuses a number that its cluster never had.
 pub fn shards(folder: &Path, shards: u16) -> anyhow::Result<()> {
@@ -26,16 +27,18 @@ pub fn shard_count(folder: &Path) -> Option<u16> {
     count.filter(|_| has_logs(folder))
 }
 
-/// Whether the cluster has or had this number of shards, by the folder's control log.
-pub(crate) fn ever_had(folder: &Path, shards: u16) -> bool {
-    let control = StoredControl::read(&folder.join("shards"));
-    control.is_ok_and(|control| {
-        control
-            .view
-            .routing
-            .shard_counts()
-            .any(|count| count == shards)
-    })
+/// Records the numbers of shards after the first, so that the setting may name any of them.
+pub fn growth(folder: &Path, routing: &Routing) -> anyhow::Result<()> {
+    let counts = Vec::from_iter(routing.shard_counts().skip(1));
+    if counts != added(folder) {
+        write_durably(&folder.join(ADDED_FILE), &serde_json::to_string(&counts)?)?;
+    }
+    Ok(())
+}
+
+pub(crate) fn added(folder: &Path) -> Vec<u16> {
+    let counts = crate::error::read_json(&folder.join(ADDED_FILE));
+    counts.ok().flatten().unwrap_or_default()
 }
 
 pub(crate) fn has_logs(folder: &Path) -> bool {

@@ -16,7 +16,7 @@ use watershed_schema::{Seq, ShardId};
 use crate::durable::write_durably;
 use crate::error::{StorageError, at, read_json};
 use crate::lake_survey::{Expected, Layout, resolved};
-use crate::recorded::{SHARDS_FILE, has_logs};
+use crate::recorded::{SHARDS_FILE, added, has_logs};
 use crate::settings::Catalog;
 use crate::settings::Settings;
 
@@ -123,7 +123,7 @@ impl Survey {
         );
         if let Some(created) = read_json::<u16>(&folder.join(SHARDS_FILE))?
             .filter(|created| *created != config.shards && has_logs(&folder))
-            && !crate::recorded::ever_had(&folder, config.shards)
+            && !added(&folder).contains(&config.shards)
         {
             anyhow::bail!(StorageError::Shards {
                 folder,

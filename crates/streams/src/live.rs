@@ -12,6 +12,7 @@
 
 mod place;
 mod start;
+mod steps;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::Pin;
@@ -94,14 +95,14 @@ pub struct Live {
 }
 
 /// A step, and the shards that still read their backlog.
-pub(super) struct Progress {
-    pub(super) shard: ShardId,
-    pub(super) found: Vec<Found>,
+struct Progress {
+    shard: ShardId,
+    found: Vec<Found>,
     /// Positions that are not delivered.
-    pub(super) lost: std::ops::Range<Seq>,
+    lost: std::ops::Range<Seq>,
     /// The position after the step.
-    pub(super) to: Seq,
-    pub(super) behind: Vec<ShardId>,
+    to: Seq,
+    behind: Vec<ShardId>,
 }
 
 /// The progress of event time.

@@ -63,10 +63,11 @@ impl Starts<'_> {
             generation: routing.generation(),
             ..Course::default()
         };
-        for period in history.iter().skip(1) {
+        for (earlier, period) in history.iter().zip(&history[1..]) {
             if self.is_ordered && matches!(period.layout, Layout::Listed(_)) {
-                let starts =
-                    Vec::from_iter(shards.iter().map(|shard| start_of(shard, period.since)));
+                let both = [earlier.layout.shards(), period.layout.shards()].concat();
+                let concerned = shards.iter().filter(|shard| both.contains(&shard.id()));
+                let starts = Vec::from_iter(concerned.map(|shard| start_of(shard, period.since)));
                 course.cuts.push_back(try_join_all(starts).await?);
             }
         }

@@ -165,6 +165,8 @@ async fn growth_to_16_shards_and_a_tenant_on_8_keep_retries_streams_traces_and_e
 /// The second half of the test above. `token` is from before all changes.
 async fn restart_resume_and_erase(cluster: &mut Cluster, token: Start) {
     // The setting still names the first number of shards, and may name the new one.
+    let added = cluster.replicas(1).with_extension("added");
+    until("the node has recorded the growth", async || added.exists()).await;
     (0..4).for_each(|place| cluster.kill(place));
     cluster.configure(1, "WATERSHED_SHARDS", "16");
     cluster.start_again();

@@ -1,15 +1,20 @@
 //! Changes that are rolled out node by node under load: a new release, a new secret, TLS.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
+use futures::TryStreamExt as _;
 use tonic::Code;
+use watershed_client::{Filter, Item, Start};
+use watershed_test_support::process::Process;
 use watershed_tests::authority::Authority;
 use watershed_tests::{answered, curl, until};
 
 use crate::operations::fleet::{Fleet, Node, assert_contains, binary};
-use crate::operations::load::{archived, assert_stored_once, send};
+use crate::operations::load::{BATCH, archived, assert_stored_once, send};
 use crate::operations::objects::{assert_refused, control_logs, key_of};
 
 const RELEASE: &str = env!("CARGO_PKG_VERSION");
@@ -66,6 +71,12 @@ async fn upgrade_with_the_clusters_catalog_keeps_events_keys_and_objects() {
     let version = answered(put).await;
     send(&fleet.nodes[0], 0).await;
     archived(&fleet.nodes[0]).await;
+    let mut events = fleet.nodes[0]
+        .client()
+        .await
+        .subscribe(Filter::default(), Start::Earliest);
+    let first = events.try_next().await.expect("delivers").expect("open");
+    drop(events);
     for index in 0..3 {
         if index == 2 {
             let cluster = fleet.nodes[0].client().await.cluster();
@@ -88,12 +99,46 @@ async fn upgrade_with_the_clusters_catalog_keeps_events_keys_and_objects() {
             assert_eq!(node.get("/v1/status").status, 401);
         }
     }
-    fleet.nodes[0].cli(&["cluster", "shards", "6"], 0);
-    fleet.nodes[0].cli(&["cluster", "spread", "default", "3"], 0);
-    for batch in 0..=batches {
-        send(&fleet.nodes[1], batch).await;
+    grow_under_released_reader(&fleet, &released, batches, first).await;
+}
+
+/// The released program follows from a token of the released server while the routing changes.
+async fn grow_under_released_reader(fleet: &Fleet, released: &Path, batches: u64, first: Item) {
+    let [node, other, third] = &fleet.nodes[..] else {
+        panic!("three nodes")
+    };
+    let count = usize::try_from((batches + 2) * BATCH).expect("small") - first.events.len();
+    let from = Start::Token(first.resume_token).to_string();
+    let mut tail = Command::new(released);
+    tail.args([
+        "tail",
+        "--format=ndjson",
+        "--from",
+        &from,
+        "--endpoint",
+        &third.grpc(),
+        "--count",
+        &count.to_string(),
+    ])
+    .env("WATERSHED_KEY", third.key().expect("a key"));
+    let mut tail = Process::spawn(&mut tail, None).expect("starts");
+    for (change, last) in [
+        (&["cluster", "shards", "6"][..], batches),
+        (&["cluster", "spread", "default", "3"], batches + 1),
+    ] {
+        node.cli(change, 0);
+        for batch in 0..=last {
+            send(other, batch).await;
+        }
+        assert_stored_once(third, last + 1).await;
     }
-    assert_stored_once(&fleet.nodes[2], batches + 1).await;
+    until("the reader has all events", async || {
+        tail.status().is_some()
+    })
+    .await;
+    let printed = tail.log();
+    let events = printed.lines().filter(|line| line.starts_with('{'));
+    assert_eq!(BTreeSet::from_iter(events).len(), count, "{printed:.2000}");
 }
 
 /// Checks the nodes' versions, in ascending order, and the minimum, in every form of the status.

@@ -17,7 +17,7 @@ use crate::replica::fences::Fences;
 use crate::replica::{APPEND_DEADLINE, AppendError, Appended, Piece, ReadError, Replica};
 use crate::route::RequestError;
 
-/// The facts about a shard's fences that this node has been told. They never become false.
+/// The facts about a shard's fences that its leaders have reported. They never become false.
 #[derive(Default)]
 pub(super) struct KnownFences {
     fences: Mutex<Fences>,
@@ -147,7 +147,10 @@ impl ShardHandle {
         let shard = self.id();
         match self.replica().map(|replica| replica.status().role) {
             Some(Role::Stopped) => AppendError::Stopped { shard },
-            _ => AppendError::NotLeader { shard, leader: None },
+            _ => AppendError::NotLeader {
+                shard,
+                leader: None,
+            },
         }
     }
 

@@ -344,3 +344,27 @@ fn outcomes_keep_their_form_between_nodes() {
     }
     assert_eq!(decode_outcome(b""), Err(Refusal::Invalid));
 }
+
+#[test]
+fn only_a_cluster_that_this_release_founds_spreads_tenants_by_default() {
+    for (revision, expected) in [(4, false), (CONTROL_REVISION, true)] {
+        let mut control = Control::default();
+        let found = FoundCluster {
+            cluster_id: "c".to_owned(),
+            shards: 4,
+            replicas: 3,
+            founder: Some(JoinNode {
+                revision,
+                ..join("a")
+            }),
+        };
+        applied(&mut control, Command::Found(found)).unwrap();
+        applied(&mut control, Command::Join(join("a"))).unwrap();
+        raise(&mut control).unwrap();
+        let mut restored = Control::default();
+        restored
+            .restore(&control.snapshot(Lsn(1)).unwrap())
+            .unwrap();
+        assert_eq!(restored.watch().borrow().spreads_by_default, expected);
+    }
+}

@@ -128,7 +128,7 @@ pub(crate) struct AppendResponse {
     pub(crate) outcome: i32,
     #[prost(message, optional, tag = "2")]
     pub(crate) vote: Option<Ballot>,
-    /// Nobody waits for commits on the follower, so the next append or heartbeat may bring them.
+    /// No reader waits for commits on the follower, so the next append or heartbeat may bring them.
     #[prost(bool, tag = "3")]
     pub(crate) is_unread: bool,
 }
