@@ -268,12 +268,20 @@ impl Archiver {
         self.stage_and_commit(waiting, everything, epoch)
             .await
             .and(result)?;
-        self.maintenance.set(Mandate::Work(epoch));
+        if self.is_recovered() {
+            self.maintenance.set(Mandate::Work(epoch));
+        }
         Ok(())
     }
 
+    /// Maintenance waits for this: it could expire the snapshot that records an interrupted replay.
+    fn is_recovered(&self) -> bool {
+        self.recovered.len() == self.shards.all().len()
+    }
+
+    /// A shard without a leader is an error only if a request waits for it.
     async fn waiting(&self, everything: bool) -> (Vec<Waiting>, Result<(), ArchiveError>) {
-        if everything {
+        if everything || self.maintenance.is_requested() && !self.is_recovered() {
             return Waiting::of(self.shards.all()).await;
         }
         let operator = Operator::new(self.control.clone(), self.shards.clone());

@@ -108,6 +108,12 @@ impl LakeReader {
             .is_some_and(|reading| reading.shard == shard && reading.from < reading.to)
     }
 
+    /// Whether the last step was the end of a range of this shard.
+    pub(super) fn has_finished(&self, shard: ShardId) -> bool {
+        let reading = self.reading.as_ref();
+        reading.is_some_and(|reading| reading.shard == shard && reading.from >= reading.to)
+    }
+
     /// Discards the snapshot and the events that it holds of a shard.
     pub(super) fn discard(&mut self, shard: ShardId) {
         self.reading.take_if(|reading| reading.shard == shard);

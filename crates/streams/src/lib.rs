@@ -328,7 +328,9 @@ impl Stream {
                         .wanted
                         .select(&self.engine, shard, from..to, blocks)
                         .await?;
-                    if found.is_empty() && to.0 - self.at(shard).0 < PASSED_OVER_MAX {
+                    // A client that resumes must not have to read the lake for all its shards again.
+                    let is_costly = self.cursors.len() > 1 && self.history.has_finished(shard);
+                    if found.is_empty() && !is_costly && to.0 - self.at(shard).0 < PASSED_OVER_MAX {
                         continue;
                     }
                     Unsent { shard, to, found }
