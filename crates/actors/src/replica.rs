@@ -187,7 +187,7 @@ impl Replica {
 
     /// Whether its disk hangs or is full, so that it no longer follows the leader.
     pub(crate) fn is_left_behind(&self) -> bool {
-        self.group.is_stalled() && self.group.live_leader().is_none()
+        self.group.is_stalled() && !self.is_live_leader()
     }
 
     /// Runs a read unless the replica is left behind first; the leader can serve it then.

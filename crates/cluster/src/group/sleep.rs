@@ -1,7 +1,7 @@
 //! Idle groups sleep: one message to each peer replaces all their heartbeats, and Raft does not run.
 //!
 //! A leader names its idle groups with their term and last entry. A follower agrees if it has
-//! committed that entry of that leader. While all agree, the leader sends no heartbeats through
+//! committed and written that entry. While all agree, the leader sends no heartbeats through
 //! Raft, and the followers neither campaign nor vote. One that disagrees or is silent brings the
 //! heartbeats back, and a silent leader is replaced as quickly as one that was awake.
 //!
@@ -153,6 +153,7 @@ impl Heart {
         let metrics = metrics.borrow_watched();
         let agrees = metrics.running_state.is_ok()
             && !self.catch_up.is_pending()
+            && self.writes.stalled_for().is_zero()
             && (metrics.current_term, metrics.current_leader) == (sleeper.term, Some(leader))
             && metrics
                 .local_committed
