@@ -23,8 +23,12 @@ fn cluster_is_changed_scaled_stopped_and_restored() {
     spans.survive_section("Add nodes");
     let status = cluster.sh("kubectl -n watershed exec watershed-0 -- watershed cluster status");
     for node in ["1", "2", "3", "4", "5"] {
-        let rows = status.lines().map(|line| Vec::from_iter(line.split_whitespace()));
-        let replicas = Vec::from_iter(rows.filter(|row| row.len() == 12 && row[0] != "control" && row[1] == node));
+        let rows = status
+            .lines()
+            .map(|line| Vec::from_iter(line.split_whitespace()));
+        let replicas = Vec::from_iter(
+            rows.filter(|row| row.len() == 12 && row[0] != "control" && row[1] == node),
+        );
         let leads = replicas.iter().filter(|row| row[2] == "leader").count();
         assert_eq!((replicas.len(), leads), (12, 4), "node {node}: {status}");
     }
