@@ -33,7 +33,7 @@ test("start: shown while nothing is stored, and every curl line works", async ()
   }
   await press(page, "Explore it");
   assert.equal(await text(".details h2"), "hello");
-  assert.equal(await total(), 6);
+  assert.equal(await total(), 7);
 });
 
 test("the first page is Overview and is below 100 KB", async () => {

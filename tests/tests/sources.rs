@@ -380,14 +380,14 @@ fn the_demo_joins_all_sources_in_one_statement_and_one_subscription() {
         );
     }
     assert!(
-        shown.contains("14 events, 14 were sent; a subscription to the trace delivered the same, in the order of the log."),
+        shown.contains("15 events, 15 were sent; a subscription to the trace delivered the same, in the order of the log."),
         "{shown}"
     );
     let times = shown
         .lines()
         .filter_map(|line| line.trim().split_once(" ms ")?.0.parse::<i64>().ok());
     let times: Vec<_> = times.collect();
-    assert!(times.len() == 14 && times.is_sorted(), "{times:?}");
+    assert!(times.len() == 15 && times.is_sorted(), "{times:?}");
 }
 
 fn script(name: &str) -> PathBuf {

@@ -223,6 +223,12 @@ impl Node {
         self.all_have(watershed_cluster::SERIES_REVISION)
     }
 
+    /// Whether every node, now and later, identifies an action by its id and its target.
+    #[must_use]
+    pub fn accepts_targets(&self) -> bool {
+        self.all_have(watershed_cluster::TARGETS_REVISION)
+    }
+
     /// Whether every node can delete a person or an import.
     #[must_use]
     pub fn deletes_selections(&self) -> bool {

@@ -6,8 +6,8 @@
 //! * For a record without a key, `r`, the digest of its request in 32 hexadecimal digits, a dot and
 //!   its ordinal in six. The ids of a request differ in their last digits, and take almost no space.
 //! * For a metric point, `m`, the hash of its series in 32 digits, the nanoseconds within its second
-//!   in eight, and the seconds in ten. Most of that repeats in the next point of the series. A later
-//!   point of a request with the same series and time also has a dot and its count in six.
+//!   in eight, and the seconds in ten. Most of that repeats in the next point of the series. A delta,
+//!   and a later point of a request with the same series and time, also has a dot and a number in six.
 //!
 //! An id of the second form has the identity and the shard of the UUID of the same digest and
 //! ordinal, so a retry is recognised whichever form each attempt got.
@@ -124,7 +124,7 @@ impl GeneratedId {
         }
     }
 
-    /// The id of a metric point. `twins` counts the earlier points of the request with this series and time.
+    /// The id of a metric point. `twins` has 24 bits, and separates the points with this series and time.
     #[must_use]
     pub fn point(series: u128, time: PointTime, twins: u32) -> Self {
         let mut text = [SEPARATOR; TWIN_BYTES];

@@ -32,6 +32,7 @@ pub use deleted_rows::DeletedRows;
 pub use event_type::{EVENT_TYPES, EventType};
 pub use filter::{KeyFilter, actor_hash, key_hash, name_hash};
 pub use generated_id::{GeneratedId, PointTime, prefix_of_id, write_hex};
+pub use identity::ACTION_SOURCE;
 pub use ids::{Epoch, GroupId, InvalidTenant, Lsn, NodeId, Seq, ShardId, TenantId, Term};
 pub use log::{EntryKind, LogRecord};
 pub use placeholders::Placeholders;

@@ -212,6 +212,7 @@ impl Service {
             idempotency_key,
             numbers_ids: self.parts.node.accepts_numbered_ids(),
             has_series: self.parts.node.accepts_series(),
+            has_targets: self.parts.node.accepts_targets(),
             limits: limits.records,
             origin,
             placeholders: limits.placeholders.clone(),

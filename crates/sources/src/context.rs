@@ -26,6 +26,8 @@ pub struct Context {
     pub numbers_ids: bool,
     /// Whether metric points get `metric_series`, `metric_flags` and [ids of their own form](watershed_schema::GeneratedId::point).
     pub has_series: bool,
+    /// Whether actions get `resource_name`, which makes their target part of their identity.
+    pub has_targets: bool,
     /// Limits on single records.
     pub limits: RecordLimits,
     /// The client of the request.
@@ -46,6 +48,7 @@ impl Context {
             idempotency_key: None,
             numbers_ids: false,
             has_series: true,
+            has_targets: true,
             limits: RecordLimits::default(),
             origin: Origin::default(),
             placeholders: PLACEHOLDERS.clone(),

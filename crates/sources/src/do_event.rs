@@ -48,26 +48,31 @@ fn event(record: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     let verb = record.required("verb", Object::text)?;
     let (id, action) = (record.id("id")?, record.id("actionId")?);
     let time = record.time("timestamp")?.or(record.time("createdAt")?);
+    let resource = record.id("source")?.map(|source| row.qualified(&source));
+    let kind = record.text("sourceType")?;
     match &id {
-        Some(id) => row.id_of(action.as_deref().unwrap_or(id), &[SOURCE, id]),
+        Some(id) => {
+            // Each object numbers its own events.
+            let mut key = vec![SOURCE, id];
+            if let Some(resource) = &resource {
+                key.extend([resource, kind.as_deref().unwrap_or_default()]);
+            }
+            row.id_of(action.as_deref().unwrap_or(id), &key);
+        }
         None => row.id_of_position(time),
     }
     row.name(&verb);
     row.time(time)?;
     row.text(Column::SpanId, id);
-    match action {
-        Some(action) => row.text(Column::TraceId, Some(action)),
-        None => TraceParent::of(record).write(row),
-    }
+    TraceParent::of(record)
+        .or_trace(action.clone())
+        .under(action)
+        .write(row);
     row.text(Column::SessionId, record.id("sessionId")?);
     row.text(Column::ActorId, record.id("actor")?);
     row.text(Column::ActorType, record.text("actorType")?);
-    row.text(Column::ResourceType, record.text("sourceType")?);
-    let resource = record.id("source")?;
-    row.text(
-        Column::ResourceId,
-        resource.map(|source| row.qualified(&source)),
-    );
+    row.text(Column::ResourceType, kind);
+    row.text(Column::ResourceId, resource);
     row.text(Column::ActionVerb, Some(verb));
     row.text(Column::BizStep, record.text("bizStep")?);
     row.text(Column::BizDisposition, record.text("disposition")?);

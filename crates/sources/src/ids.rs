@@ -3,7 +3,7 @@
 use watershed_schema::{GeneratedId, wire, write_hex};
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::Context;
+use crate::{Context, InvalidRequest, Transformed};
 
 /// The source of ids for records that have no key of their own.
 #[derive(Clone, Copy, Debug)]
@@ -42,6 +42,51 @@ impl RequestDigest {
             GeneratedId::hashed(digest, ordinal)
         }
     }
+
+    /// A number that is the same for a retry of the request.
+    pub(crate) fn salt(&self) -> u32 {
+        let [a, b, c, d, ..] = self.timed;
+        u32::from_be_bytes([a, b, c, d])
+    }
+}
+
+/// The times in a request. They decide whether an equal body is a retry.
+///
+/// A Worker's clock does not advance while it computes, so many different events can have the same
+/// millisecond and the same content. Two times, or a finer one, are not repeated by chance.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Times {
+    first_us: Option<i64>,
+    are_distinctive: bool,
+    /// Whether an id follows from the body alone.
+    pub(crate) are_relied_on: bool,
+}
+
+impl Times {
+    pub(crate) fn note(&mut self, us: i64) {
+        self.are_distinctive |= us % 1000 != 0 || *self.first_us.get_or_insert(us) != us;
+    }
+
+    pub(crate) fn are_ambiguous(self) -> bool {
+        self.are_relied_on && !self.are_distinctive
+    }
+}
+
+/// Runs a transformer. If the request could as well be another one with equal events, it runs again with ids that
+/// no other request gets.
+pub(crate) fn unambiguous(
+    context: &Context,
+    transform: impl Fn(&Context) -> Result<Transformed, InvalidRequest>,
+) -> Result<Transformed, InvalidRequest> {
+    let transformed = transform(context)?;
+    if !transformed.is_ambiguous || context.idempotency_key.is_some() {
+        return Ok(transformed);
+    }
+    drop(transformed);
+    transform(&Context {
+        idempotency_key: Some(context.batch_id.clone().into_bytes()),
+        ..context.clone()
+    })
 }
 
 /// Lower-case hexadecimal of up to 16 bytes; what is longer is no id and is cut.

@@ -72,9 +72,9 @@ const PARENT: Member = optional(
 /// A record of `/v1/events`.
 #[rustfmt::skip]
 pub const DOMAIN_EVENT: [Member; 19] = [
-    optional("id", Id, "Identifies the event, so that a retry is stored once."),
+    optional("id", Id, "Identifies the event within its `source`, so that a retry is stored once."),
     required("verb", Text, "The name of the event."),
-    optional("actionId", Id, "The action that caused it. It becomes the trace."),
+    optional("actionId", Id, "The action that caused it: the parent, and the trace if no other is given."),
     optional("actor", Id, "The user or system that acted."),
     optional("actorType", Text, "The kind of the actor."),
     optional("source", Id, "The resource that it concerns."),
@@ -93,7 +93,7 @@ pub const DOMAIN_EVENT: [Member; 19] = [
 /// A record of `/v1/actions`.
 #[rustfmt::skip]
 pub const ACTION: [Member; 18] = [
-    required("id", Id, "Identifies the action, and becomes its span id."),
+    required("id", Id, "Identifies the action within its `target`. It is the span id, and the trace if no other is given."),
     required("verb", Text, "The event is named `action.VERB`."),
     required("status", OneOf(&["completed", "failed"]), "An action that has not ended is rejected."),
     optional("workflowId", Id, "The workflow that it belongs to."),
@@ -104,7 +104,7 @@ pub const ACTION: [Member; 18] = [
     optional("startedAt", Time, "The start, and the time of the event."),
     optional("completedAt", Time, "The end."),
     optional("durationMs", Number, "Used unless both times are given."),
-    optional("error", Any, "The reason for a failure."),
+    optional("error", Any, "The reason for a failure: a text, or an exception with `name`, `message` and `stack`."),
     optional("durability", OneOf(&["send", "try", "do"]), "The guarantee with which it ran."),
     optional("inputVersion", Integer, "The version of its input."),
     SESSION, TRACEPARENT, TRACE, PARENT,
@@ -120,7 +120,7 @@ pub const CHANGE: [Member; 15] = [
     optional("before", Any, "The row before the change."),
     optional("after", Any, "The row after the change."),
     optional("transactionId", Id, "The transaction."),
-    optional("lsn", Id, "The position in the database's log. With the key, it identifies the change."),
+    optional("lsn", Id, "The position in the database's log. With the content, it identifies the change."),
     optional("version", Integer, "The version of the row."),
     optional("timestamp", Time, "By default the time of arrival."),
     optional("dbSystem", Text, "By default `sqlite`."),

@@ -14,7 +14,7 @@ use watershed_schema::limits::{
 use watershed_schema::{BatchError, EventBatch, EventType, proto, wire};
 
 use crate::batches::Allowance;
-use crate::ids::RequestDigest;
+use crate::ids::{self, RequestDigest, Times};
 use crate::system::{date, hour};
 use crate::{Context, Fault, InvalidRequest, Rejects, Transformed, Warning, Warnings, normalize};
 use parts::{Common, Parts};
@@ -24,10 +24,15 @@ use parts::{Common, Parts};
 /// # Errors
 /// [`InvalidRequest`] when the bytes are no `EventBatch`, or hold more than a batch may.
 pub fn transform(batch: &[u8], context: &Context) -> Result<Transformed, InvalidRequest> {
+    ids::unambiguous(context, |context| events(batch, context))
+}
+
+fn events(batch: &[u8], context: &Context) -> Result<Transformed, InvalidRequest> {
     let parts = Parts::of(batch)?;
     let mut native = Native {
         context,
         digest: RequestDigest::of(batch, context),
+        times: Times::default(),
         allowance: Allowance::of(batch.len()),
         closed: Vec::new(),
         rows: 0,
@@ -69,12 +74,16 @@ pub fn transform(batch: &[u8], context: &Context) -> Result<Transformed, Invalid
     if native.rows > 0 {
         native.close(Vec::new())?;
     }
-    Ok(Transformed::new(native.closed, rejects, warnings))
+    Ok(Transformed {
+        is_ambiguous: native.times.are_ambiguous(),
+        ..Transformed::new(native.closed, rejects, warnings)
+    })
 }
 
 struct Native<'a> {
     context: &'a Context,
     digest: RequestDigest,
+    times: Times,
     shared: Vec<Common>,
     /// The encoded `EventBatch` that is stored.
     body: Vec<u8>,
@@ -157,7 +166,7 @@ impl Native<'_> {
     }
 
     /// Validates an event and fills in its system columns.
-    fn complete(&self, index: u64, event: &mut proto::Event) -> Result<(), Fault> {
+    fn complete(&mut self, index: u64, event: &mut proto::Event) -> Result<(), Fault> {
         tidy::tidy(event, self.context);
         let common = self.common(event)?;
         check::check(event)?;
@@ -191,6 +200,10 @@ impl Native<'_> {
                     self.context.received_at_us
                 ),
             ));
+        }
+        if let Some(us) = time {
+            self.times.note(us);
+            self.times.are_relied_on |= id.is_none();
         }
         event.id =
             Some(id.unwrap_or_else(|| self.digest.id(index, time.is_some()).as_str().to_owned()));

@@ -4,7 +4,7 @@
 //! batch is looked through once first; what cannot match is copied, and if that is all, the batch is returned as it is.
 
 mod builtin;
-mod card;
+pub(crate) mod card;
 mod names;
 mod otlp;
 mod rows;
@@ -82,6 +82,7 @@ impl Redaction {
             mut rejects,
             warnings,
             written,
+            ..
         } = transformed;
         let mut points = Points::default();
         let (mut redacted, mut first) = (Vec::new(), 0);

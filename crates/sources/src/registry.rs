@@ -5,8 +5,8 @@
 
 use crate::otlp::Signal;
 use crate::{
-    Context, InvalidRequest, Transformed, cdc, do_action, do_event, native_json, otlp, prometheus,
-    replay, segment, snippet, tail, web_vitals,
+    Context, InvalidRequest, Transformed, cdc, do_action, do_event, ids, native_json, otlp,
+    prometheus, replay, segment, snippet, tail, web_vitals,
 };
 use watershed_schema::limits::MESSAGE_BYTES_MAX;
 
@@ -91,7 +91,7 @@ impl Endpoint {
                 max: self.bytes_max,
             });
         }
-        (self.transform)(request, context)
+        ids::unambiguous(context, |context| (self.transform)(request, context))
     }
 }
 

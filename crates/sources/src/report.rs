@@ -83,6 +83,8 @@ pub enum Warning {
     UnknownTable,
     /// A user id or anonymous id such as `null` was stored as sent.
     PlaceholderId,
+    /// A streaming tail sent the start and the end of a span in different requests.
+    SplitSpan,
 }
 
 impl Warning {
@@ -98,6 +100,7 @@ impl Warning {
             Self::Base64Id => "base64_id",
             Self::UnknownTable => "unknown_table",
             Self::PlaceholderId => "placeholder_id",
+            Self::SplitSpan => "split_span",
         }
     }
 
@@ -118,6 +121,9 @@ impl Warning {
             }
             Self::PlaceholderId => {
                 "placeholder ids were stored as sent but identify no person, see persons.placeholders"
+            }
+            Self::SplitSpan => {
+                "streamed tail events were stored without a span, send the start and the end of a span in one request of at most 65536 spans"
             }
         }
     }
@@ -216,6 +222,8 @@ pub struct Transformed {
     pub warnings: Warnings,
     /// Zero for other sources than remote write.
     pub written: Written,
+    /// Whether other events could have the same request, and so the same ids.
+    pub(crate) is_ambiguous: bool,
 }
 
 impl Transformed {
@@ -260,6 +268,7 @@ impl Transformed {
             rejects,
             warnings,
             written: Written::default(),
+            is_ambiguous: false,
         }
     }
 }

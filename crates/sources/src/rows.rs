@@ -8,7 +8,7 @@ use watershed_schema::limits::RECORD_BYTES_MAX;
 use watershed_schema::{Column, EventType, EventWriter, GeneratedId, Kind, Shared};
 
 use crate::batches::{Allowance, Batches};
-use crate::ids::RequestDigest;
+use crate::ids::{RequestDigest, Times};
 use crate::json::{self, Object, mismatch, searchable, with_member};
 use crate::normalize::{self, UrlParts};
 use crate::system::{EventTime, storable, write_shared};
@@ -41,6 +41,7 @@ pub(crate) struct Rows<'c> {
     context: &'c Context,
     source: &'static str,
     digest: RequestDigest,
+    times: Times,
     batches: Batches,
     /// Set once the request exceeds a limit.
     refusal: Option<InvalidRequest>,
@@ -57,6 +58,7 @@ impl<'c> Rows<'c> {
             context,
             source,
             digest: RequestDigest::of(request, context),
+            times: Times::default(),
             batches: Batches::new(&context.tenant, Allowance::of(request.len()), request.len()),
             refusal: None,
             warnings: Warnings::default(),
@@ -106,8 +108,17 @@ impl<'c> Rows<'c> {
     }
 
     pub(crate) fn warn(&mut self, kind: Warning) {
-        self.warnings
-            .add(kind, 1, || format!("record {}", self.records));
+        self.warn_of(kind, self.records);
+    }
+
+    /// Warns of an earlier record.
+    pub(crate) fn warn_of(&mut self, kind: Warning, record: u64) {
+        self.warnings.add(kind, 1, || format!("record {record}"));
+    }
+
+    /// The position of the current record.
+    pub(crate) fn index(&self) -> u64 {
+        self.records
     }
 
     /// Counts a record that is no event and no reject.
@@ -150,6 +161,7 @@ impl<'c> Rows<'c> {
                 out,
                 context,
                 digest,
+                times: &mut self.times,
                 ordinal,
                 time: EventTime::received(context),
                 data: None,
@@ -193,11 +205,10 @@ impl<'c> Rows<'c> {
     pub(crate) fn finish(self) -> Result<Transformed, InvalidRequest> {
         match self.refusal {
             Some(refusal) => Err(refusal),
-            None => Ok(Transformed::new(
-                self.batches.finish()?,
-                self.rejects,
-                self.warnings,
-            )),
+            None => Ok(Transformed {
+                is_ambiguous: self.times.are_ambiguous(),
+                ..Transformed::new(self.batches.finish()?, self.rejects, self.warnings)
+            }),
         }
     }
 }
@@ -212,6 +223,7 @@ pub(crate) struct Row<'w, 'b> {
     out: &'w mut EventWriter<'b>,
     context: &'w Context,
     digest: RequestDigest,
+    times: &'w mut Times,
     ordinal: u64,
     time: EventTime,
     data: Option<String>,
@@ -262,10 +274,14 @@ impl Row<'_, '_> {
 
     /// An id for a record without a key, from the request and the record's position in it.
     pub(crate) fn id_of_position(&mut self, own_time: Option<i64>) {
-        self.out.str(
-            Column::Id,
-            self.digest.id(self.ordinal, own_time.is_some()).as_str(),
-        );
+        let id = self.position(own_time);
+        self.id(id.as_str());
+    }
+
+    /// The id that [`Self::id_of_position`] writes.
+    pub(crate) fn position(&mut self, own_time: Option<i64>) -> GeneratedId {
+        self.times.are_relied_on |= own_time.is_some();
+        self.digest.id(self.ordinal, own_time.is_some())
     }
 
     pub(crate) fn name(&mut self, name: &str) {
@@ -276,6 +292,7 @@ impl Row<'_, '_> {
     pub(crate) fn time(&mut self, us: Option<i64>) -> Result<(), Fault> {
         let us = us.map(|us| storable("timestamp", us)).transpose()?;
         let time = us.map_or(EventTime::received(self.context), |us| {
+            self.times.note(us);
             EventTime::of_us(us, self.context)
         });
         time.write(self.out);

@@ -110,15 +110,27 @@ pub(crate) struct Points {
     /// By series and time, mixed: a collision only gives an id a suffix that it does not need.
     seen: HashMap<u128, u32, RandomState>,
     text: String,
+    /// Makes the ids of deltas differ between requests.
+    pub(crate) salt: Option<u32>,
 }
+
+/// OTLP's number for the temporality of deltas.
+pub(crate) const DELTA: u64 = 1;
+/// The largest number after the dot in the id of a point.
+const TWINS_MAX: u32 = (1 << 24) - 1;
 
 impl Points {
     /// A point that repeats the series and time of an earlier one gets another id, so both are stored.
-    pub(crate) fn id(&mut self, series: Series, time: PointTime) -> GeneratedId {
+    /// So does a delta in another request: two replicas can count the same, and their counts add up.
+    pub(crate) fn id(&mut self, series: Series, time: PointTime, is_delta: bool) -> GeneratedId {
         let at = u128::from(time.seconds.cast_unsigned()) << 32 | u128::from(time.nanos);
         let twins = self.seen.entry(series.0 ^ at).or_default();
         *twins += 1;
-        GeneratedId::point(series.0, time, *twins - 1)
+        let number = match self.salt.filter(|_| is_delta) {
+            Some(salt) => 1 + (salt % TWINS_MAX + *twins - 1) % TWINS_MAX,
+            None => *twins - 1,
+        };
+        GeneratedId::point(series.0, time, number)
     }
 
     pub(crate) fn write_series(&mut self, name: &str, series: Series, row: &mut EventWriter<'_>) {

@@ -50,6 +50,19 @@ impl<'a> TraceParent<'a> {
         }
     }
 
+    /// The same trace, under the span `id` if there is one.
+    pub(crate) fn under(self, id: Option<Cow<'a, str>>) -> Self {
+        Self {
+            parent: id.or(self.parent),
+            ..self
+        }
+    }
+
+    /// The ids of the trace and of the parent.
+    pub(crate) fn into_ids(self) -> (Option<Cow<'a, str>>, Option<Cow<'a, str>>) {
+        (self.trace, self.parent)
+    }
+
     /// Writes `trace_id` and `parent_id`.
     pub(crate) fn write(self, row: &mut Row<'_, '_>) {
         row.text(Column::TraceId, self.trace);

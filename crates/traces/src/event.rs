@@ -43,6 +43,8 @@ pub struct Event<'a> {
     pub start_us: i64,
     pub duration_us: i64,
     pub is_failed: bool,
+    /// A row of a Tail Worker without a message or an error. The span with its id has all of it.
+    pub is_span_part: bool,
     /// The span's events, as stored JSON.
     pub events: Option<&'a str>,
     /// The span's links, as stored JSON.
@@ -100,6 +102,7 @@ impl<'a> Event<'a> {
             start_us: (row.int("_start").unwrap_or_default()).clamp(-TIME_US_MAX, TIME_US_MAX),
             duration_us: duration_us.clamp(0, TIME_US_MAX),
             is_failed: row.is("_failed"),
+            is_span_part: row.is("_part"),
             events: row.text("_events"),
             links: row.text("_links"),
         }

@@ -30,7 +30,8 @@ pub fn sql(trace_id: &str, columns: &str) -> String {
     format!(
         "SELECT {columns}, {}, \
          CASE WHEN event_type = 'trace' THEN json_get(data, 'events') END AS _events, \
-         CASE WHEN event_type = 'trace' THEN json_get(data, 'links') END AS _links \
+         CASE WHEN event_type = 'trace' THEN json_get(data, 'links') END AS _links, \
+         (event_type = 'tail' AND log_message IS NULL AND error_message IS NULL) AS _part \
          FROM events WHERE trace_id IN ({ids}) LIMIT {}",
         Event::columns(),
         EVENTS_MAX + 1
@@ -142,12 +143,13 @@ impl Tree {
                 .push(part.map(|us| millis(us - origin_us)));
         }
         let spans = || rows.iter().filter(|row| row.kind.is_span());
+        let others = rows.iter().filter(|row| !row.kind.is_span());
         let summary = Summary {
             started_at: time(origin_us),
             duration_ms: millis(end_us - origin_us),
             spans: spans().count(),
             failed_spans: spans().filter(|row| row.failed).count(),
-            other_events: events.len() - spans().count(),
+            other_events: others.map(|row| row.folded.max(1)).sum(),
             missing_parents: spans().filter(|row| row.parent_missing).count(),
             root,
             services: services(spans(), events),

@@ -149,3 +149,18 @@ fn a_cycle_of_100_000_spans_becomes_a_chain() {
     assert!(tree.rows.iter().map(|row| row.depth).eq(0..SPANS));
     assert_eq!(tree.summary.missing_parents, 1);
 }
+
+#[test]
+fn parts_of_a_span_are_shown_only_without_it() {
+    let part = |ids| Event {
+        is_span_part: true,
+        ..span("edge", ids, Kind::Event, [1, 1])
+    };
+    let tree = Tree::of(&[
+        span("edge", "1", Kind::Server, [0, 9]),
+        part("1"),
+        part("2<1"),
+    ]);
+    assert_eq!(each(&tree, |row| row.index), [0, 2]);
+    assert_eq!(tree.summary.other_events, 1);
+}

@@ -6,6 +6,10 @@ export class Stock extends DurableObject {
     await this.ctx.storage.setAlarm(Date.now());
     return amount;
   }
+  ping() {}
+  fetch() {
+    return new Response();
+  }
   alarm() {
     console.log("restocked");
   }
@@ -35,6 +39,10 @@ export default {
     const { pathname } = new URL(request.url);
     console.log("asked for", pathname);
     if (pathname === "/everything") await everything(env);
+    if (pathname === "/fifty") {
+      const stub = env.STOCK.getByName("busy");
+      await Promise.all(Array.from({ length: 50 }, () => [stub.ping(), stub.fetch(request)]).flat());
+    }
     if (pathname === "/fail") throw new TypeError("no wool");
     return new Response("sold", { status: 201 });
   },

@@ -39,13 +39,38 @@ async fn invocations_of_every_kind_arrive_from_a_real_tail_worker() {
     details_are_kept_and_secrets_are_not(&client).await;
 }
 
+/// The calls have equal items, and the requests among them have the ray of the one that caused them.
+#[tokio::test(flavor = "multi_thread")]
+async fn calls_of_an_object_within_a_millisecond_are_all_stored() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let server = Server::start(dir.path(), &[]);
+    let workerd = Workerd::start(&format!("{}/v1/tail", server.http));
+    let called = curl::get_with(
+        &format!("{}/fifty", workerd.url),
+        &["CF-Ray: 8f00000000000001-AMS"],
+    );
+    assert_eq!(called.status, 201);
+    let client = server.client().await;
+    let calls = "SELECT concat(event_name, ' ', count(*)) FROM events WHERE do_class = 'Stock' GROUP BY event_name ORDER BY 1";
+    let expected = [
+        "Stock GET /fifty 50",
+        "Stock.ping 50",
+        "workers.fetch 50",
+        "workers.rpc 50",
+    ];
+    until("all calls", async || {
+        texts(&client, calls).await == expected
+    })
+    .await;
+}
+
 /// `scriptName` is Cloudflare's and null here, `wallTime` and `cpuTime` are zeros.
 async fn kinds_and_outcomes_are_right(client: &Client) {
     let of = "event_name || ' ' || outcome || coalesce(' ' || http_path || ' ' || cast(http_status AS varchar), '') \
               || coalesce(' ' || rpc_method, '') || coalesce(' ' || msg_destination || ' ' || cast(msg_batch_size AS varchar), '')";
     let invocations = texts(
         client,
-        &format!("SELECT arrow_cast({of}, 'Utf8') AS summary FROM events ORDER BY summary"),
+        &format!("SELECT arrow_cast({of}, 'Utf8') AS summary FROM events WHERE event_type = 'tail' ORDER BY summary"),
     )
     .await;
     let expected = [
@@ -67,7 +92,7 @@ async fn kinds_and_outcomes_are_right(client: &Client) {
 
 async fn the_request_is_right(client: &Client, url: &str) {
     let sql = format!(
-        "SELECT count(*) FROM events WHERE http_url = '{url}/cart?wool=1' AND http_method = 'GET' AND http_query = '?wool=1' \
+        "SELECT count(*) FROM events WHERE event_type = 'tail' AND http_url = '{url}/cart?wool=1' AND http_method = 'GET' AND http_query = '?wool=1' \
          AND http_host = '127.0.0.1' AND http_user_agent LIKE 'curl/%' AND http_protocol = 'HTTP/2' \
          AND trace_id = '2af7651916cd43dd8448eb211c80319c' AND parent_id = 'b7ad6b7169203331' \
          AND geo_country = 'NL' AND geo_city = 'Amsterdam' AND geo_colo = 'AMS' AND geo_asn = 13335 AND geo_latitude = 52.37 \

@@ -15,6 +15,11 @@ const OWN: [&str; 15] = members::names(&members::CHANGE);
 
 pub(super) fn change<'a>(record: &Object<'a>) -> Result<Change<'a>, Fault> {
     let whole = |name| record.raw(name).map(|raw| Cow::Borrowed(raw.get()));
+    let context = record.rest(&OWN).finish();
+    // Nothing names the database, and each Durable Object counts its positions from 1.
+    let content = ["before", "after", "transactionId", "version", "timestamp"].map(whole);
+    let content =
+        content.map(Option::unwrap_or_default).join("\n") + context.as_deref().unwrap_or_default();
     Ok(Change {
         operation: operation(&record.required("operation", Object::text)?)?,
         system: record.text("dbSystem")?.unwrap_or(Cow::Borrowed("sqlite")),
@@ -26,13 +31,15 @@ pub(super) fn change<'a>(record: &Object<'a>) -> Result<Change<'a>, Fault> {
         ordinal: None,
         before: whole("before"),
         after: whole("after"),
-        position: record.id("lsn")?.map(|lsn| Position::any(&lsn)),
+        position: record
+            .id("lsn")?
+            .map(|lsn| Position::any(&lsn).within(content)),
         transaction: record.id("transactionId")?,
         version: record.int("version")?,
         at: record.time("timestamp")?,
         trace: TraceParent::of(record),
         session: record.id("sessionId")?,
-        context: record.rest(&OWN).finish(),
+        context,
     })
 }
 

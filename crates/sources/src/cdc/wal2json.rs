@@ -41,6 +41,12 @@ pub(super) fn change<'a>(record: &Object<'a>) -> Result<Option<Change<'a>>, Faul
             .collect()
     });
     let key = key(names.as_ref(), &columns, &identity);
+    // Without the id of the cluster, two servers can report the same position.
+    let content = ["xid", "timestamp", "columns", "identity"].into_iter();
+    let content = content
+        .filter(|_| !record.has("cluster"))
+        .filter_map(|name| Some(record.raw(name)?.get()));
+    let content = Vec::from_iter(content).join("\n");
     Ok(Some(Change {
         operation,
         system: Cow::Borrowed("postgresql"),
@@ -52,7 +58,9 @@ pub(super) fn change<'a>(record: &Object<'a>) -> Result<Option<Change<'a>>, Faul
         ordinal: record.int("ordinal")?,
         before: object(&identity).map(Cow::Owned),
         after: object(&columns).map(Cow::Owned),
-        position: record.id("lsn")?.map(|lsn| Position::any(&lsn)),
+        position: record
+            .id("lsn")?
+            .map(|lsn| Position::any(&lsn).within(content)),
         transaction: record.id("xid")?,
         version: None,
         at: record.time("timestamp")?,

@@ -31,6 +31,13 @@ pub(super) struct Convention {
     pub(super) applies: Applies,
 }
 
+/// The column of an attribute that describes a span and not its resource, and the attribute's rank.
+pub(crate) fn column_of_span(name: &str) -> Option<(Column, u8)> {
+    let convention = of(name)?;
+    matches!(convention.applies, Applies::Record | Applies::Anywhere)
+        .then_some((convention.column, convention.rank))
+}
+
 macro_rules! conventions {
     ($($column:ident $rank:literal $name:literal $applies:ident;)*) => {
         /// All attribute names that have a column.

@@ -14,7 +14,7 @@ use super::descriptor::{self, Descriptor};
 use super::resource::{SOURCE, Scope};
 use super::work::Work;
 use super::{truncate, walk};
-use crate::series::{Family, Series};
+use crate::series::{DELTA, Family, Series};
 use crate::{Fault, InvalidRequest};
 use point::Point;
 
@@ -87,6 +87,7 @@ pub(super) fn metric(
     let hashes = (work.context.has_series && metric.points > 0).then(|| metric.hashes(scope));
     // Rows are written while `work` is lent out.
     let mut points = std::mem::take(&mut work.points);
+    points.salt = Some(work.digest.salt());
     for message in metric.data.iter().flat_map(|data| walk::repeated(data, 1)) {
         let Some(index) = work.next_record() else {
             continue;
@@ -108,7 +109,9 @@ pub(super) fn metric(
                 });
                 // A point that gets the time of its arrival is a retry only as part of its request.
                 let id = match series.zip(point.time()) {
-                    Some((series, sent)) if time.original_ns.is_none() => points.id(series, sent),
+                    Some((series, sent)) if time.original_ns.is_none() => {
+                        points.id(series, sent, metric.temporality == DELTA)
+                    }
                     _ => work.digest.id(index, point.time_ns != 0),
                 };
                 let columns = scope.columns(&point.attributes, owner);

@@ -218,7 +218,7 @@ impl<'c> Store<'c> {
             nanos: u32::try_from(point.time_ms.rem_euclid(1000) * 1_000_000).unwrap_or_default(),
         };
         let id = match hash.filter(|_| time.original_ns.is_none()) {
-            Some(hash) => self.points.id(hash, sent),
+            Some(hash) => self.points.id(hash, sent, false),
             None => self.digest.id(self.batches.rows() as u64, true),
         };
         self.written.exemplars += exemplars.len() as u64;

@@ -109,7 +109,7 @@ fn is_word(byte: u8) -> bool {
 }
 
 /// Luhn's check: from the right every second digit counts twice.
-fn is_checked(digits: &[u8]) -> bool {
+pub(crate) fn is_checked(digits: &[u8]) -> bool {
     let twice = |digit: u8| if digit > 4 { 2 * digit - 9 } else { 2 * digit };
     let weighed = digits.iter().rev().enumerate().map(|(place, digit)| {
         if place % 2 == 1 {

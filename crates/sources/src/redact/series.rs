@@ -9,7 +9,7 @@ use watershed_schema::{
 };
 
 use super::rows::{columns, copy, copy_column};
-use crate::series::{self, Family, Members, Points, Series, TARGET_LABELS, field, fields};
+use crate::series::{self, DELTA, Family, Members, Points, Series, TARGET_LABELS, field, fields};
 
 /// Fields of a `Payload` and of an `AnyValue`.
 const OTLP: u32 = 2;
@@ -32,20 +32,33 @@ pub(super) fn renewed(batch: EventBatch, points: &mut Points) -> Result<EventBat
         let (shared, origin) = *known
             .entry(part.as_ptr())
             .or_insert_with(|| (builder.shared(|row| copy(&common, row)), origin(context)));
-        let (name, series) = series_of(&row, origin, &mut points.labels)?;
+        let (family, series) = series_of(&row, origin, &mut points.labels)?;
         let own = columns(row.own, &all)?;
         builder.row(Some(shared), |row| {
             for (column, value) in own {
                 let time = value.as_str().and_then(PointTime::of_id);
                 match (column, time) {
-                    (Column::Id, Some(time)) => row.str(column, points.id(series, time).as_str()),
-                    (Column::MetricSeries, _) => points.write_series(name, series, row),
+                    (Column::Id, Some(time)) => {
+                        let is_delta = family.temporality == DELTA;
+                        if is_delta {
+                            points.salt = points.salt.or_else(|| salt_of(value.as_str()?));
+                        }
+                        row.str(column, points.id(series, time, is_delta).as_str());
+                    }
+                    (Column::MetricSeries, _) => points.write_series(family.name, series, row),
                     _ => copy_column(column, value, row),
                 }
             }
         });
     }
     builder.finish()
+}
+
+/// The salt of a request, from the id of its first delta.
+fn salt_of(id: &str) -> Option<u32> {
+    u32::from_str_radix(id.split_once('.')?.1, 16)
+        .ok()?
+        .checked_sub(1)
 }
 
 /// The hashes of the resource and the scope in `context`.
@@ -65,7 +78,7 @@ fn series_of<'a>(
     row: &Row<'a>,
     (mut resource, mut scope): (u64, u64),
     members: &mut Members,
-) -> Result<(&'a str, Series), Malformed> {
+) -> Result<(Family<'a>, Series), Malformed> {
     let text = |column| Ok::<_, Malformed>(row.get(column)?.and_then(Value::as_str).unwrap_or(""));
     let (labels, data) = (payload(row, Column::Labels)?, payload(row, Column::Data)?);
     let labels = || fields(labels, 1).map(|label| (field(label, 1), field(field(label, 2), TEXT)));
@@ -92,7 +105,7 @@ fn series_of<'a>(
     };
     labels().for_each(|(key, value)| members.add(key, value));
     let series = Series::new(resource, members.finish(family.hash()));
-    Ok((family.name, series))
+    Ok((family, series))
 }
 
 /// The encoded `KeyValueList` of a column.

@@ -6,14 +6,17 @@ use std::borrow::Cow;
 use watershed_schema::Column;
 
 use super::request::Request;
+use super::script::Script;
+use super::span::Kind;
 use crate::Fault;
 use crate::json::{Loose as _, Members, Object};
 use crate::rows::Row;
 
-/// The `event` of an item.
+/// The `event` of an item, or the `info` of an onset.
 pub(super) struct Invocation<'a> {
     event: Object<'a>,
     request: Request<'a>,
+    method: Option<Cow<'a, str>>,
 }
 
 /// The member that only this kind of event has.
@@ -32,7 +35,22 @@ const SHAPES: [(&str, &str); 9] = [
 impl<'a> Invocation<'a> {
     pub(super) fn of(event: Object<'a>) -> Self {
         let request = Request::of(&event);
-        Self { event, request }
+        let method = event.text("rpcMethod").or_absent();
+        Self {
+            event,
+            request,
+            method,
+        }
+    }
+
+    /// A stream reports the method of an RPC later, as an attribute.
+    pub(super) fn streamed(event: Object<'a>, method: Option<Cow<'a, str>>) -> Self {
+        let request = Request::streamed(&event);
+        Self {
+            event,
+            request,
+            method,
+        }
     }
 
     /// A type that is named, else what the shape says.
@@ -54,40 +72,74 @@ impl<'a> Invocation<'a> {
             .or_else(|| self.event.id("rayId").or_absent())
     }
 
-    pub(super) fn url(&self) -> Cow<'a, str> {
-        self.request.url().unwrap_or_default()
-    }
-
     pub(super) fn header(&self, name: &'static str) -> Option<Cow<'a, str>> {
         self.request.header(name)
     }
 
-    pub(super) fn write(&self, row: &mut Row<'_, '_>) -> Result<(), Fault> {
-        let status = self
-            .event
+    pub(super) fn status(&self) -> Result<Option<i64>, Fault> {
+        self.event
             .object("response")?
             .unwrap_or_default()
-            .int("status")?;
-        row.int(Column::StatusCode, status);
-        row.int(Column::HttpStatus, status);
+            .int("status")
+    }
+
+    /// The name of its span, such as `GET /carts/:id`, `Cart.add` or `queue orders`.
+    pub(super) fn span_name(&self, script: &Script<'_>) -> String {
+        let class = |separator| {
+            script
+                .entrypoint
+                .as_ref()
+                .map_or_else(String::new, |class| format!("{class}{separator}"))
+        };
+        if let Some(route) = self.request.route() {
+            return class(" ") + &route;
+        }
+        let subject = self.queue().or_else(|| self.event.text("cron").or_absent());
+        let subject = subject.map_or_else(String::new, |subject| format!(" {subject}"));
+        class(".") + &self.handler() + &subject
+    }
+
+    pub(super) fn span_kind(&self) -> Kind {
+        if self.kind() == "queue" {
+            Kind::Consumer
+        } else {
+            Kind::Server
+        }
+    }
+
+    /// The method that the runtime called.
+    fn handler(&self) -> Cow<'a, str> {
+        self.method.clone().unwrap_or_else(|| self.kind())
+    }
+
+    pub(super) fn write(&self, script: &Script<'_>, row: &mut Row<'_, '_>) {
         self.request.write(row);
         if self.kind() == "queue" {
             self.write_queue(row);
         }
-        row.text(Column::RpcMethod, self.event.text("rpcMethod").or_absent());
-        Ok(())
+        row.text(Column::RpcMethod, self.method.as_deref());
+        script.write_method(&self.handler(), row);
     }
 
-    /// `{"queue": name, "batchSize"}` as it comes; `{"queue": {"queueName", "batchSize"}}` in the reference system.
+    /// `queue` in an item, `queueName` in a stream, and `queue.queueName` in the reference system.
+    fn queue(&self) -> Option<Cow<'a, str>> {
+        let inner = || {
+            self.event
+                .object("queue")
+                .or_absent()?
+                .text("queueName")
+                .or_absent()
+        };
+        let mut names = ["queue", "queueName"].into_iter();
+        names
+            .find_map(|name| self.event.text(name).or_absent())
+            .or_else(inner)
+    }
+
     fn write_queue(&self, row: &mut Row<'_, '_>) {
         let inner = self.event.object("queue").or_absent().unwrap_or_default();
         row.text(Column::MsgSystem, Some("cloudflare_queues"));
-        let name = self
-            .event
-            .text("queue")
-            .or_absent()
-            .or_else(|| inner.text("queueName").or_absent());
-        row.text(Column::MsgDestination, name);
+        row.text(Column::MsgDestination, self.queue());
         row.int(
             Column::MsgBatchSize,
             self.event

@@ -4,8 +4,10 @@ use std::borrow::Cow;
 
 /// `ok` and `exception` get the names that all sources use. The others, including future ones,
 /// are converted to snake case.
-pub(super) fn normalized(outcome: &str) -> Cow<'static, str> {
+/// A response with a status of 500 or more is an error.
+pub(super) fn normalized(outcome: &str, status: Option<i64>) -> Cow<'static, str> {
     match outcome {
+        "ok" if status >= Some(500) => Cow::Borrowed("error"),
         "ok" => Cow::Borrowed("success"),
         "exception" => Cow::Borrowed("error"),
         "" => Cow::Borrowed("unknown"),
@@ -21,4 +23,12 @@ pub(super) fn normalized(outcome: &str) -> Cow<'static, str> {
             Cow::Owned(name)
         }
     }
+}
+
+/// Whether the runtime ended the work with a failure. A client that disconnects causes none.
+pub(super) fn is_failure(outcome: &str) -> bool {
+    !matches!(
+        outcome,
+        "ok" | "canceled" | "responseStreamDisconnected" | "unknown" | ""
+    )
 }

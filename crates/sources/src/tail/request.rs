@@ -7,22 +7,17 @@ use std::borrow::Cow;
 use url::Url;
 use watershed_schema::Column;
 
-use crate::json::{Loose as _, Members, Object};
+use super::secrets;
+use crate::json::{Loose as _, Members, Object, quoted};
+use crate::normalize::UrlParts;
 use crate::rows::Row;
-
-/// Headers with credentials.
-const SECRET: [&str; 4] = [
-    "authorization",
-    "proxy-authorization",
-    "cookie",
-    "set-cookie",
-];
-const REMOVED: &str = "\"[removed]\"";
 
 pub(super) struct Request<'a> {
     request: Object<'a>,
     headers: Object<'a>,
     cf: Object<'a>,
+    /// The name of `cf` in the request.
+    cf_name: &'static str,
 }
 
 impl<'a> Request<'a> {
@@ -34,6 +29,7 @@ impl<'a> Request<'a> {
             request,
             headers,
             cf,
+            cf_name: "cf",
         }
     }
 
@@ -55,11 +51,38 @@ impl<'a> Request<'a> {
             request: info.clone(),
             headers,
             cf: info.object("cfJson").or_absent().unwrap_or_default(),
+            cf_name: "cfJson",
         }
     }
 
-    pub(super) fn url(&self) -> Option<Cow<'a, str>> {
-        self.request.text("url").or_absent()
+    /// Without credentials.
+    pub(super) fn url(&self) -> Option<String> {
+        self.request
+            .text("url")
+            .or_absent()
+            .map(|url| secrets::url(&url))
+    }
+
+    /// The method and the path, as in `GET /carts/:id`.
+    pub(super) fn route(&self) -> Option<String> {
+        let url = self.url()?;
+        let is_version = |part: &str| {
+            part.strip_prefix('v')
+                .is_some_and(|number| number.parse::<u8>().is_ok())
+        };
+        let is_id = |part: &str| {
+            part.contains("REDACTED")
+                || part.contains(|any: char| any.is_ascii_digit() || any == '@')
+                    && !is_version(part)
+        };
+        let parts = UrlParts::of(&url).path?.split('/');
+        let path = Vec::from_iter(parts.map(|part| if is_id(part) { ":id" } else { part }));
+        let method = self.request.text("method").or_absent();
+        Some(format!(
+            "{} {}",
+            method.as_deref().unwrap_or("HTTP"),
+            path.join("/")
+        ))
     }
 
     /// Header names are usually lower case, but that is not guaranteed.
@@ -121,16 +144,32 @@ impl<'a> Request<'a> {
         row.bool(Column::BotVerified, bot.bool("verifiedBot").or_absent());
     }
 
-    /// The request as it was sent, without credentials in headers.
+    /// The request as it was sent, without credentials and the client's address.
     pub(super) fn kept(&self) -> Option<String> {
         let mut headers = Members::default();
         for (name, value) in self.headers.members() {
-            let secret = SECRET
-                .iter()
-                .any(|secret| name.eq_ignore_ascii_case(secret));
-            headers.raw(name, if secret { REMOVED } else { value.get() });
+            let is_secret = secrets::is_secret_header(name);
+            headers.raw(
+                name,
+                if is_secret {
+                    secrets::REMOVED
+                } else {
+                    value.get()
+                },
+            );
         }
-        let mut request = self.request.rest(&["headers"]);
+        let mut request = Members::default();
+        for (name, value) in self.request.members() {
+            match (name, crate::json::string(value.get())) {
+                ("headers", _) => {}
+                ("url", Some(url)) => request.raw(name, &quoted(&secrets::url(&url))),
+                _ if name == self.cf_name && self.cf.has("clientIp") => {
+                    let cf = Object::of(value).and_then(|cf| cf.rest(&["clientIp"]).finish());
+                    request.maybe(name, cf);
+                }
+                _ => request.raw(name, value.get()),
+            }
+        }
         request.maybe("headers", headers.finish());
         request.finish()
     }

@@ -1,98 +1,142 @@
-//! Events of a streaming Tail Worker (`tailStream`): `onset`, `log`, `spanOpen`, `outcome` and
-//! others. Each becomes a row, and `correlation_id` ties the rows of one invocation together.
+//! The events of `tailStream()`: `onset`, `log`, `spanOpen`, `outcome` and others. Each becomes a
+//! `tail` row, and `correlation_id` ties the rows of one invocation together.
 
 use std::borrow::Cow;
 
 use watershed_schema::Column;
 
 use super::request::Request;
-use super::{SOURCE, outcome, version};
-use crate::json::{Loose as _, Object};
+use super::script::Script;
+use super::{SOURCE, attributes, console, outcome};
+use crate::Fault;
+use crate::json::{Loose as _, Members, Object};
 use crate::rows::Row;
-use crate::{Fault, normalize};
 
 pub(super) fn is_event(record: &Object<'_>) -> bool {
     !record.has("outcome") && (record.has("invocationId") || record.has("spanContext"))
 }
 
-pub(super) fn write(record: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
-    let event = record.required("event", Object::object)?;
-    let kind = event.required("type", Object::text)?;
-    let (invocation, time) = (record.id("invocationId")?, record.time("timestamp")?);
-    let span = record.object("spanContext")?.unwrap_or_default();
-    let trace = span.id("traceId")?.or(record.id("traceId")?);
-    match (&invocation, record.id("sequence")?) {
-        (Some(invocation), Some(sequence)) => row.id_of(
-            invocation,
-            &[
-                SOURCE,
-                trace.as_deref().unwrap_or_default(),
-                invocation,
-                &sequence,
-            ],
-        ),
-        _ => row.id_of_position(time),
-    }
-    row.name(&format!("workers.{kind}"));
-    row.time(time)?;
-    row.text(Column::TraceId, trace);
-    // An event that opens a span has the parent in its context.
-    let opened = event.id("spanId")?;
-    row.text(
-        if opened.is_some() {
-            Column::ParentId
-        } else {
-            Column::SpanId
-        },
-        span.id("spanId")?,
-    );
-    row.text(Column::SpanId, opened);
-    row.text(Column::CorrelationId, invocation);
-    row.text(Column::CloudProvider, Some("cloudflare"));
-    write_event(&kind, &event, row)?;
-
-    let info = event.object("info").or_absent().unwrap_or_default();
-    let request = info.has("url").then(|| Request::streamed(&info));
-    let status = info.int("statusCode").or_absent();
-    row.int(Column::StatusCode, status);
-    row.int(Column::HttpStatus, status);
-    if let Some(queue) = info.text("queueName").or_absent() {
-        row.text(Column::MsgSystem, Some("cloudflare_queues"));
-        row.text(Column::MsgDestination, Some(queue));
-        row.int(Column::MsgBatchSize, info.int("batchSize").or_absent());
-    }
-    let mut kept = event.rest(if request.is_some() { &["info"] } else { &[] });
-    if let Some(request) = request {
-        request.write(row);
-        kept.maybe("info", request.kept());
-    }
-    let mut data = record.rest(&["event", "invocationId", "timestamp"]);
-    data.maybe("event", kept.finish());
-    row.data(data.finish());
-    Ok(())
+pub(super) struct Event<'r, 'a> {
+    record: &'r Object<'a>,
+    /// The member `event`.
+    pub(super) body: Object<'a>,
+    pub(super) kind: Cow<'a, str>,
+    pub(super) invocation: Option<Cow<'a, str>>,
+    pub(super) at: Option<i64>,
+    pub(super) trace: Option<Cow<'a, str>>,
+    /// The span in which it happened, or the parent of the span that it opens.
+    pub(super) context: Option<Cow<'a, str>>,
+    pub(super) opened: Option<Cow<'a, str>>,
 }
 
-fn write_event(kind: &str, event: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
-    let text = |name| event.text(name).or_absent();
-    row.text(Column::ServiceName, text("scriptName"));
-    row.text(Column::ServiceVersion, version(event));
-    row.text(
-        Column::Outcome,
-        text("outcome").as_deref().map(outcome::normalized),
-    );
-    row.float(Column::CpuTimeMs, event.float("cpuTime")?);
-    row.float(Column::DurationMs, event.float("wallTime")?);
-    if kind == "exception" {
-        row.text(Column::ErrorType, text("name"));
-        row.text(Column::ErrorMessage, text("message"));
-        row.text(Column::ErrorStack, text("stack"));
-    } else if kind == "log" {
-        row.text(
-            Column::LogLevel,
-            text("level").and_then(|level| normalize::log_level(0, &level)),
-        );
-        let arguments = || Some(Cow::Borrowed(event.raw("message")?.get()));
-        row.text(Column::LogMessage, text("message").or_else(arguments));
+impl<'r, 'a> Event<'r, 'a> {
+    pub(super) fn of(record: &'r Object<'a>) -> Result<Self, Fault> {
+        let body = record.required("event", Object::object)?;
+        let span = record.object("spanContext")?.unwrap_or_default();
+        Ok(Self {
+            record,
+            kind: body.required("type", Object::text)?,
+            invocation: record.id("invocationId")?,
+            at: record.time("timestamp")?,
+            trace: span.id("traceId")?.or(record.id("traceId")?),
+            context: span.id("spanId")?,
+            opened: body.id("spanId")?,
+            body,
+        })
     }
-    Ok(())
+
+    /// An onset names the script. So does the member `script`, which a sender adds to events that
+    /// it sends before their onset.
+    pub(super) fn script(&self) -> Result<Option<Script<'a>>, Fault> {
+        if self.kind == "onset" {
+            return Script::of(&self.body).map(Some);
+        }
+        self.record
+            .object("script")?
+            .map(|script| Script::of(&script))
+            .transpose()
+    }
+
+    pub(super) fn info(&self) -> Object<'a> {
+        self.body.object("info").or_absent().unwrap_or_default()
+    }
+
+    /// `status` is that of the invocation's response.
+    pub(super) fn write(
+        &self,
+        script: &Script<'_>,
+        status: Option<i64>,
+        row: &mut Row<'_, '_>,
+    ) -> Result<(), Fault> {
+        let trace = self.trace.as_deref();
+        match (&self.invocation, self.record.id("sequence")?) {
+            (Some(invocation), Some(sequence)) => row.id_of(
+                invocation,
+                &[SOURCE, trace.unwrap_or_default(), invocation, &sequence],
+            ),
+            _ => row.id_of_position(None),
+        }
+        row.name(&format!("workers.{}", self.kind));
+        row.time(self.at)?;
+        row.text(Column::TraceId, trace);
+        row.text(
+            Column::SpanId,
+            self.opened.as_ref().or(self.context.as_ref()),
+        );
+        row.text(
+            Column::ParentId,
+            self.opened.as_ref().and(self.context.as_ref()),
+        );
+        row.text(Column::CorrelationId, self.invocation.as_deref());
+        script.write(row);
+        let status = status.filter(|_| self.kind == "outcome");
+        let ended = self.body.text("outcome").or_absent();
+        row.text(
+            Column::Outcome,
+            ended.map(|ended| outcome::normalized(&ended, status)),
+        );
+        row.float(Column::CpuTimeMs, self.body.float("cpuTime")?);
+        row.float(Column::DurationMs, self.body.float("wallTime")?);
+        match &*self.kind {
+            "exception" => console::write_exception(&self.body, row),
+            "log" if console::announced(&self.body).is_none() => {
+                console::write_line(&self.body, row);
+            }
+            _ => {}
+        }
+
+        let info = self.info();
+        let status = info.int("statusCode").or_absent();
+        row.int(Column::StatusCode, status);
+        row.int(Column::HttpStatus, status);
+        if let Some(queue) = info.text("queueName").or_absent() {
+            row.text(Column::MsgSystem, Some("cloudflare_queues"));
+            row.text(Column::MsgDestination, Some(queue));
+            row.int(Column::MsgBatchSize, info.int("batchSize").or_absent());
+        }
+        if info.has("url") {
+            Request::streamed(&info).write(row);
+        }
+        let mut data = self
+            .record
+            .rest(&["event", "invocationId", "timestamp", "script"]);
+        data.maybe("event", kept(&self.body, true));
+        row.data(data.finish());
+        Ok(())
+    }
+}
+
+/// The body of an event, or its `info`, without credentials.
+fn kept(object: &Object<'_>, is_body: bool) -> Option<String> {
+    if !is_body && object.has("url") {
+        return Request::streamed(object).kept();
+    }
+    let mut members = Members::default();
+    for (name, value) in object.members() {
+        let info = || kept(&Object::of(value).filter(|_| is_body)?, false);
+        let cleaned =
+            matches!(name, "info" | "attributes").then(|| attributes::kept(value).or_else(info));
+        members.raw(name, cleaned.flatten().as_deref().unwrap_or(value.get()));
+    }
+    members.finish()
 }

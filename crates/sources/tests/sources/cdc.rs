@@ -363,10 +363,16 @@ fn wal2json_format_2() {
 #[test]
 fn a_change_is_recognised_by_its_place_in_the_log() {
     let id = |request: &str| row(PATH, request).remove("id").unwrap();
+    let named = UPDATED.replace(r#""xid""#, r#""cluster":"7","xid""#);
     assert_eq!(
+        id(&named),
+        id(&named.replace("31.50", "99")),
+        "the place decides, not the bytes"
+    );
+    assert_ne!(
         id(UPDATED),
         id(&UPDATED.replace("31.50", "99")),
-        "the place decides, not the bytes"
+        "it may be another server's"
     );
     assert_ne!(id(UPDATED), id(&UPDATED.replace("16B3748", "16B3750")));
     assert_eq!(id(MYSQL_UPDATE), id(MYSQL_UPDATE));

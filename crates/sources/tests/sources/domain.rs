@@ -32,7 +32,7 @@ fn every_rule_of_domain_events() {
         ("ns: the tenant", r#","ns":"other""#, "ns", Some("acme")),
         (
             "trace_id: actionId",
-            r#","actionId":"a-1","traceId":"t""#,
+            r#","actionId":"a-1""#,
             "trace_id",
             Some("a-1"),
         ),

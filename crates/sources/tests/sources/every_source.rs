@@ -153,9 +153,13 @@ fn ten_thousand_records_and_duplicates_among_them_are_taken() {
     for source in json_sources().filter(|source| source.endpoints[0].bytes_max > 4 << 20) {
         let one: Vec<Texts> = rows(path(source), source.example);
         let taken = send(path(source), &repeated(source, 10_000)).unwrap();
-        let batch = taken.batch.unwrap();
+        let batches = Vec::from_iter(taken.batch.iter().chain(&taken.overflow));
+        let batch = batches[batches.len() - 1];
         assert_eq!(
-            (batch.len(), taken.rejects.count),
+            (
+                batches.iter().map(|batch| batch.len()).sum(),
+                taken.rejects.count
+            ),
             (10_000 * one.len(), 0),
             "{}",
             source.name

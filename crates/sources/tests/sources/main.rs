@@ -8,6 +8,7 @@ mod debezium_samples;
 mod domain;
 mod every_source;
 mod fuzz;
+mod identity;
 mod lost;
 mod many_members;
 mod native;

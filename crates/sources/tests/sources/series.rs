@@ -33,6 +33,13 @@ fn request(points: &[Value]) -> Value {
     }]})
 }
 
+fn cumulative(points: &[Value]) -> Value {
+    let mut request = request(points);
+    request["resourceMetrics"][0]["scopeMetrics"][0]["metrics"][0]["sum"]["aggregationTemporality"] =
+        2.into();
+    request
+}
+
 fn send_in(request: &str, context: &Context) -> Transformed {
     transform_json(Signal::Metrics, request.as_bytes(), context).unwrap()
 }
@@ -64,7 +71,7 @@ fn series_and_id_never_change() {
     );
     assert_eq!(
         row["id"],
-        "mb149e83ae2194479b609452cd683e9ba000000ff006ab13b80"
+        "mb149e83ae2194479b609452cd683e9ba000000ff006ab13b80.928bfa"
     );
 }
 
@@ -105,21 +112,21 @@ fn series_follows_every_part_but_not_their_order() {
 #[test]
 fn retry_is_the_same_point_in_any_request() {
     let (one, other) = (point(&LABELS, 1.0), point(&[], 1.0));
-    let first = identities(send(&request(&[
+    let first = identities(send(&cumulative(&[
         one.clone(),
         one.clone(),
         point(&LABELS, 2.0),
     ])));
     assert_eq!(BTreeSet::from_iter(&first).len(), 3, "twins are stored");
     let later = Context::new(context().tenant, context().received_at_us + 9, "b2".into());
-    let again = |points: &[Value]| identities(send_in(&request(points).to_string(), &later));
+    let again = |points: &[Value]| identities(send_in(&cumulative(points).to_string(), &later));
     assert_eq!(again(&[other, one.clone()])[1], first[0]);
     assert!(!first.contains(&again(&[point(&LABELS, 3.0)])[0]));
     for (time, is_retry) in [("0", false), ("1890000000000000000", true)] {
         let mut unusual = [one.clone()];
         unusual[0]["timeUnixNano"] = time.into();
         assert_eq!(
-            identities(send(&request(&unusual))) == again(&unusual),
+            identities(send(&cumulative(&unusual))) == again(&unusual),
             is_retry,
             "{time}"
         );
@@ -141,11 +148,36 @@ fn redacted_point_has_the_series_of_what_is_stored() {
         point(&LABELS, 1.0),
         point(&[LABELS[0], ("user", "bob")], 1.0),
     ];
-    let redacted = redaction.apply(send(&request(&secret)));
-    let plain = request(&[point(&LABELS[..1], 1.0), point(&LABELS[..1], 1.0)]).to_string();
+    let redacted = redaction.apply(send(&cumulative(&secret)));
+    let plain = cumulative(&[point(&LABELS[..1], 1.0), point(&LABELS[..1], 1.0)]).to_string();
     let plain = plain.replace("shop", "x").replace("calls", "x");
     assert_eq!(rows(&redacted), rows(&send_in(&plain, &context())));
     assert_eq!(BTreeSet::from_iter(identities(redacted)).len(), 2);
+}
+
+#[test]
+fn equal_deltas_are_a_retry_only_in_the_same_request() {
+    let (one, secret) = (point(&LABELS[..1], 1.0), point(&LABELS, 1.0));
+    let rules = Rules {
+        builtin: false,
+        keys: vec!["user".into()],
+        patterns: Vec::new(),
+    };
+    for redaction in [Rules::default(), rules].map(|rules| Redaction::new(&rules).unwrap()) {
+        let ids = |other: f64, batch: &str| {
+            let request = request(&[one.clone(), one.clone(), secret.clone(), point(&[], other)]);
+            let context = Context {
+                batch_id: batch.into(),
+                ..context()
+            };
+            identities(redaction.apply(send_in(&request.to_string(), &context)))
+        };
+        assert_eq!(ids(1.0, "a"), ids(1.0, "b"));
+        assert_eq!(
+            BTreeSet::from_iter([ids(1.0, "a"), ids(2.0, "b")].concat()).len(),
+            8
+        );
+    }
 }
 
 #[test]

@@ -29,7 +29,7 @@ impl Node<'_> {
     }
 }
 
-/// Parents before their children. The first replay event represents all of them.
+/// Parents before their children. The first replay event represents all of them, and a span its parts.
 pub(super) fn nodes<'a>(events: &'a [Event<'a>]) -> Vec<Node<'a>> {
     let spans = Spans::of(events);
     let mut parents: Vec<_> = events.iter().map(|event| spans.parent(event)).collect();
@@ -39,6 +39,10 @@ pub(super) fn nodes<'a>(events: &'a [Event<'a>]) -> Vec<Node<'a>> {
 
     let (mut roots, mut children, mut replays) = (Vec::new(), vec![Vec::new(); events.len()], 0);
     for index in by_start {
+        let own_span = parents[index].filter(|at| events[*at].span_id == events[index].span_id);
+        if events[index].is_span_part && own_span.is_some() {
+            continue;
+        }
         if events[index].kind == Kind::Replay {
             replays += 1;
             if replays > 1 {

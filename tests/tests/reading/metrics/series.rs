@@ -116,13 +116,11 @@ async fn deltas_add_up_and_equal_times_have_one_sample() {
     let node = Node::start(&[]);
     let deltas = counter("jobs", 1, [value(60, &[], 3.0), value(120, &[], 6.0)]);
     let ended = point(30, &[], json!({ "asDouble": 0, "flags": 1 }));
-    node.send(&[
-        deltas.clone(),
-        gauge("level", [value(20, &[], 2.0), value(10, &[], 1.0), ended]),
-    ])
-    .await;
-    // A retry in another request, and other values for the same times.
-    node.send(&[deltas, counter("jobs", 1, [value(120, &[], 1.0)])])
+    let level = gauge("level", [value(20, &[], 2.0), value(10, &[], 1.0), ended]);
+    node.send(&[deltas.clone(), level.clone()]).await;
+    // A retry, and other values for the same times.
+    node.send(&[deltas, level]).await;
+    node.send(&[counter("jobs", 1, [value(120, &[], 1.0)])])
         .await;
     node.send(&[gauge("level", [value(10, &[], 7.0), value(20, &[], -1.0)])])
         .await;

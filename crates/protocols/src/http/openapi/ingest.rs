@@ -63,7 +63,7 @@ const FORMATS: [Format; 8] = [
     Format {
         source: "workers_tail", id: "sendWorkersTail", summary: "Send the items of a Cloudflare Tail Worker",
         record: "", members: &[],
-        also: Also::Foreign("An item of [`tail()`](https://developers.cloudflare.com/workers/runtime-apis/handlers/tail/), or an event of `tailStream()`."),
+        also: Also::Foreign("An item of [`tail()`](https://developers.cloudflare.com/workers/runtime-apis/handlers/tail/), an event of `tailStream()`, or a record of Logpush (`docs/workers.md`)."),
     },
     Format {
         source: "web_vitals", id: "sendVitals", summary: "Send web vitals",

@@ -95,11 +95,10 @@ fn records_without_id_and_time_are_new_unless_keyed() {
             id("1789000001", "b", Some("k")),
             "{path}"
         );
-        assert_eq!(
-            id("1789000000", "a", None),
-            id("1789000000", "b", None),
-            "{path}"
-        );
+        let is_retry = |time| id(time, "a", None) == id(time, "b", None);
+        let is_retried = ["/v1/logs", "/v1/traces", "/v1/metrics", "/v1/replay"].contains(&path);
+        assert_eq!(is_retry("1789000000"), is_retried, "{path}");
+        assert_eq!(is_retry("1789000000000123"), path != "/v1/tail", "{path}");
     }
 }
 
@@ -168,7 +167,12 @@ fn empty_ids_are_null() {
                 &row(path, request),
                 "actor_id session_id resource_id trace_id"
             ),
-            "- - - -",
+            // An action without a trace starts its own.
+            if path == "/v1/actions" {
+                "- - - 1"
+            } else {
+                "- - - -"
+            },
             "{path}"
         );
     }
@@ -369,7 +373,7 @@ fn streaming_tail_events_are_stored() {
             &event(r#"{"type":"log","level":"log","message":["a"]}"#),
             "log_level log_message"
         ),
-        r#"info ["a"]"#
+        "info a"
     );
 }
 

@@ -59,9 +59,10 @@ pub(crate) fn rows(path: &str, request: &str) -> Vec<Texts> {
         .unwrap_or_default()
 }
 
-/// The one row of a request.
+/// The one row of a request, besides the span and the log rows of a Worker's invocation.
 pub(crate) fn row(path: &str, request: &str) -> Texts {
     let mut rows = rows(path, request);
+    rows.retain(|row| row["event_source"] != "workers_tail" || row["event_type"] == "tail");
     assert_eq!(rows.len(), 1, "{path}: {request}");
     rows.remove(0)
 }

@@ -1,0 +1,269 @@
+//! An item of `tail()`: a `tail` row, a span, and a row for each log line and further exception.
+
+use std::collections::HashMap;
+
+use serde_json::value::RawValue;
+use watershed_schema::{Column, EventType, GeneratedId};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
+
+use super::console::{self, Position};
+use super::invocation::Invocation;
+use super::script::Script;
+use super::span::{Kind, Span};
+use super::{SOURCE, outcome};
+use crate::Fault;
+use crate::json::{Loose as _, Members, Object};
+use crate::rows::{Row, Rows};
+use crate::trace_context::TraceParent;
+
+/// The fields that have a column or go to `data` in another form.
+const OWN: [&str; 6] = [
+    "outcome",
+    "eventTimestamp",
+    "cpuTime",
+    "wallTime",
+    "scriptName",
+    "event",
+];
+/// The fields that tell the invocations of one ray apart.
+const KEY: [&str; 8] = [
+    "scriptName",
+    "eventTimestamp",
+    "cpuTime",
+    "wallTime",
+    "outcome",
+    "event",
+    "logs",
+    "exceptions",
+];
+
+/// The items of one request.
+#[derive(Default)]
+pub(super) struct Items {
+    /// The number of items with each key: equal ones in one request are different invocations.
+    twins: HashMap<String, u64>,
+}
+
+struct Item<'r, 'a> {
+    record: &'r Object<'a>,
+    script: Script<'a>,
+    invocation: Invocation<'a>,
+    at: Option<i64>,
+    status: Option<i64>,
+}
+
+impl Items {
+    /// `is_retried`: whether the sender repeats a failed request. Logpush does, the runtime does not.
+    pub(super) fn add(
+        &mut self,
+        record: &Object<'_>,
+        is_retried: bool,
+        rows: &mut Rows<'_>,
+    ) -> Result<(), Fault> {
+        let invocation = Invocation::of(record.object("event")?.unwrap_or_default());
+        let item = Item {
+            record,
+            at: record.time("eventTimestamp")?,
+            script: Script::of(record)?,
+            status: invocation.status()?,
+            invocation,
+        };
+        let outcome = record.required("outcome", Object::text)?;
+        let (cpu_ms, wall_ms) = (record.float("cpuTime")?, record.float("wallTime")?);
+        let exception = item.objects("exceptions").next().unwrap_or_default();
+        let write_call = |row: &mut Row<'_, '_>| {
+            row.float(Column::CpuTimeMs, cpu_ms);
+            row.int(Column::HttpStatus, item.status);
+            item.invocation.write(&item.script, row);
+        };
+
+        let mut written = None;
+        rows.add(EventType::Tail, |row| {
+            let id = self
+                .id(&item, row)
+                .unwrap_or_else(|| row.position(item.at.filter(|_| is_retried)));
+            row.id(id.as_str());
+            // Both forms of a position give the same ids to the other rows.
+            let id = GeneratedId::equivalent(id.as_str()).unwrap_or(id);
+            row.name(&format!("workers.{}", item.invocation.kind()));
+            row.time(item.at)?;
+            let (_, position) = written.insert((id, item.position(&id)));
+            write_position(position, row);
+            row.text(Column::ParentId, position.parent.as_deref());
+            row.text(
+                Column::Outcome,
+                Some(outcome::normalized(&outcome, item.status)),
+            );
+            row.float(Column::DurationMs, wall_ms);
+            row.int(Column::StatusCode, item.status);
+            item.script.write(row);
+            console::write_exception(&exception, row);
+            write_call(row);
+            row.data(item.data());
+            Ok(())
+        })?;
+        let Some((id, position)) = written else {
+            return Ok(());
+        };
+        rows.add(EventType::Trace, |row| {
+            let span = Span {
+                key: id.as_str(),
+                position: &position,
+                name: &item.invocation.span_name(&item.script),
+                kind: item.invocation.span_kind(),
+                start_us: item.at,
+                duration_ms: wall_ms,
+                outcome: &outcome,
+                http_status: item.status,
+                exception: &exception,
+                links: &[],
+            };
+            span.write(&item.script, row)?;
+            write_call(row);
+            Ok(())
+        })?;
+        item.add_lines(&id, &position, rows)
+    }
+
+    /// The id that follows from Cloudflare's id of the request. A sender's own key is more exact.
+    fn id(&mut self, item: &Item<'_, '_>, row: &Row<'_, '_>) -> Option<GeneratedId> {
+        let is_identified =
+            item.at.is_some() && !item.script.is_inner() && row.context().idempotency_key.is_none();
+        let ray = item.invocation.ray().filter(|_| is_identified)?;
+        let key = KEY.map(|name| item.record.raw(name).map_or("", RawValue::get).as_bytes());
+        let key = GeneratedId::of_key(ray.as_bytes(), &key);
+        let twins = self.twins.entry(key.as_str().to_owned()).or_default();
+        *twins += 1;
+        Some(GeneratedId::of_key(
+            ray.as_bytes(),
+            &[key.as_str().as_bytes(), &twins.to_le_bytes()],
+        ))
+    }
+}
+
+impl<'a> Item<'_, 'a> {
+    fn objects(&self, name: &'static str) -> impl DoubleEndedIterator<Item = Object<'a>> + use<'a> {
+        let list = self.record.list(name).or_absent().unwrap_or_default();
+        list.into_iter().filter_map(Object::of)
+    }
+
+    /// The span that the Worker announced last; else one below the header `traceparent`, or in the trace of the ray.
+    fn position(&self, id: &GeneratedId) -> Position {
+        if let Some(position) = self
+            .objects("logs")
+            .rev()
+            .find_map(|line| console::announced(&line))
+        {
+            return position;
+        }
+        let header = self.invocation.header("traceparent").unwrap_or_default();
+        let (trace, parent) = TraceParent::of_header(&header).into_ids();
+        // Only the header has the data centre after the id.
+        let ray = self.invocation.ray();
+        let request = ray
+            .as_deref()
+            .and_then(|ray| ray.split('-').next())
+            .unwrap_or(id.as_str());
+        Position {
+            trace: trace.map_or_else(
+                || format!("{:032x}", xxh3_128(request.as_bytes())),
+                Into::into,
+            ),
+            span: format!("{:016x}", xxh3_64(id.as_str().as_bytes())),
+            parent: parent.map(Into::into),
+        }
+    }
+
+    /// The runtime reports the lines of an object's concurrent calls with the call that arrived last.
+    /// A line therefore belongs to the span that was announced before it.
+    fn add_lines(
+        &self,
+        id: &GeneratedId,
+        own: &Position,
+        rows: &mut Rows<'_>,
+    ) -> Result<(), Fault> {
+        let logs = self.objects("logs").map(|line| (EventType::Log, line));
+        // The first is in the item's own row.
+        let exceptions = self
+            .objects("exceptions")
+            .skip(1)
+            .map(|line| (EventType::Tail, line));
+        let mut announced = None;
+        for (number, (kind, line)) in logs.chain(exceptions).enumerate() {
+            if rows.is_refused() {
+                break;
+            }
+            let at = line.time("timestamp").or_absent().or(self.at);
+            if let Some(position) = console::announced(&line) {
+                // Without a parent it would be a request, which its own item already is.
+                if position.span != own.span && position.parent.is_some() {
+                    rows.add(EventType::Trace, |row| {
+                        self.write_other_call(id, &position, at, row)
+                    })?;
+                }
+                announced = Some(position);
+                continue;
+            }
+            rows.add(kind, |row| {
+                row.id_of(id.as_str(), &[SOURCE, id.as_str(), &number.to_string()]);
+                row.time(at)?;
+                write_position(announced.as_ref().unwrap_or(own), row);
+                if kind == EventType::Log {
+                    row.name("log");
+                    self.script.write_service(row);
+                    console::write_line(&line, row);
+                } else {
+                    row.name("workers.exception");
+                    self.script.write(row);
+                    console::write_exception(&line, row);
+                }
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+
+    /// A span that keeps the events of a concurrent call in its trace.
+    fn write_other_call(
+        &self,
+        id: &GeneratedId,
+        position: &Position,
+        at: Option<i64>,
+        row: &mut Row<'_, '_>,
+    ) -> Result<(), Fault> {
+        let span = Span {
+            key: id.as_str(),
+            position,
+            name: self.script.entrypoint.as_deref().unwrap_or("invocation"),
+            kind: Kind::Internal,
+            start_us: at,
+            duration_ms: None,
+            outcome: "unknown",
+            http_status: None,
+            exception: &Object::default(),
+            links: &[],
+        };
+        span.write(&self.script, row)
+    }
+
+    /// Logs, exceptions and the other members of the item and its event that are not empty.
+    fn data(&self) -> Option<String> {
+        let mut data = Members::default();
+        for (name, value) in self
+            .record
+            .members()
+            .filter(|(name, _)| !OWN.contains(name))
+        {
+            if !matches!(value.get(), "[]" | "{}" | "null" | "\"\"") {
+                data.raw(name, value.get());
+            }
+        }
+        self.invocation.write_data(&mut data);
+        data.finish()
+    }
+}
+
+fn write_position(position: &Position, row: &mut Row<'_, '_>) {
+    row.text(Column::TraceId, Some(&position.trace));
+    row.text(Column::SpanId, Some(&position.span));
+}

@@ -1,0 +1,79 @@
+//! The Worker, and the Durable Object, in which an invocation ran.
+
+use std::borrow::Cow;
+
+use watershed_schema::Column;
+
+use crate::Fault;
+use crate::json::{Loose as _, Object};
+use crate::rows::Row;
+
+/// OpenTelemetry's name of a service without one. A local runtime does not name its scripts.
+const UNNAMED: &str = "unknown_service";
+
+#[derive(Default)]
+pub(super) struct Script<'a> {
+    name: Option<Cow<'a, str>>,
+    version: Option<Cow<'a, str>>,
+    /// The class, unless it is the default export.
+    pub(super) entrypoint: Option<Cow<'a, str>>,
+    object: Option<Cow<'a, str>>,
+    is_object: bool,
+}
+
+impl<'a> Script<'a> {
+    /// From an item or an onset.
+    pub(super) fn of(record: &Object<'a>) -> Result<Self, Fault> {
+        let version = record
+            .object("scriptVersion")
+            .or_absent()
+            .unwrap_or_default();
+        let object = record.id("durableObjectId").or_absent();
+        let model = record.text("executionModel").or_absent();
+        Ok(Self {
+            name: record
+                .text("scriptName")?
+                .filter(|name| !crate::normalize::is_blank(name)),
+            version: record
+                .text("scriptVersion")
+                .or_absent()
+                .or_else(|| version.text("id").or_absent()),
+            entrypoint: record
+                .id("entrypoint")
+                .or_absent()
+                .filter(|name| name != "default"),
+            is_object: object.is_some() || model.is_some_and(|model| model == "durableObject"),
+            object,
+        })
+    }
+
+    pub(super) fn is_named(&self) -> bool {
+        self.name.is_some()
+    }
+
+    /// Whether requests reach it only through another Worker, whose headers they may repeat.
+    pub(super) fn is_inner(&self) -> bool {
+        self.is_object || self.entrypoint.is_some()
+    }
+
+    pub(super) fn write(&self, row: &mut Row<'_, '_>) {
+        row.text(Column::ServiceName, self.name.as_deref());
+        row.text(Column::ServiceVersion, self.version.as_deref());
+        row.text(Column::CloudProvider, Some("cloudflare"));
+        row.text(
+            Column::DoClass,
+            self.entrypoint.as_deref().filter(|_| self.is_object),
+        );
+        row.text(Column::DoId, self.object.as_deref());
+    }
+
+    /// The same for a span or a log row, which the views list only with a service.
+    pub(super) fn write_service(&self, row: &mut Row<'_, '_>) {
+        self.write(row);
+        row.text(Column::ServiceName, (!self.is_named()).then_some(UNNAMED));
+    }
+
+    pub(super) fn write_method(&self, method: &str, row: &mut Row<'_, '_>) {
+        row.text(Column::DoMethod, self.is_object.then_some(method));
+    }
+}
