@@ -6,7 +6,7 @@
 )]
 
 use std::io::{BufRead as _, BufReader};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
@@ -14,6 +14,19 @@ use std::time::Duration;
 use serde_json::Value;
 
 const START_DEADLINE: Duration = Duration::from_secs(60);
+
+/// The built copy of `examples/worker`, with `workerd` and the packed TypeScript client.
+#[must_use]
+pub fn example_folder() -> PathBuf {
+    crate::target().join("foreign/worker/examples/worker")
+}
+
+fn serve() -> Command {
+    let mut command = Command::new(example_folder().join("node_modules/workerd/bin/workerd"));
+    // The port that it was given comes on standard output, and then what the workers print.
+    command.args(["serve", "--control-fd=1", "--socket-addr=http=127.0.0.1:0"]);
+    command
+}
 
 /// Killed by its process id when dropped.
 #[derive(Debug)]
@@ -31,13 +44,29 @@ impl Workerd {
     #[must_use]
     pub fn start(endpoint: &str) -> Self {
         let config = Path::new(env!("CARGO_MANIFEST_DIR")).join("foreign/workerd/config.capnp");
-        let mut command =
-            Command::new(crate::target().join("foreign/node/node_modules/workerd/bin/workerd"));
-        // The port that it was given comes on standard output, and then what the workers print.
+        Self::spawn(
+            serve()
+                .arg("--experimental")
+                .arg(config)
+                .env("ENDPOINT", endpoint),
+        )
+    }
+
+    /// Starts the example with one of its configurations. Its Durable Objects are stored in `state`.
+    ///
+    /// # Panics
+    /// When it does not start.
+    #[must_use]
+    pub fn example(config: &str, state: &Path, url: &str, key: &str) -> Self {
+        let mut command = serve();
+        command.arg(format!("--directory-path=state={}", state.display()));
         command
-            .args(["serve", "--experimental", "--control-fd=1"])
-            .arg(config)
-            .env("ENDPOINT", endpoint);
+            .arg(example_folder().join("workerd.capnp"))
+            .arg(config);
+        Self::spawn(command.env("WATERSHED_URL", url).env("WATERSHED_KEY", key))
+    }
+
+    fn spawn(command: &mut Command) -> Self {
         let spawned = command.stdout(Stdio::piped()).spawn();
         let mut child = spawned
             .unwrap_or_else(|error| panic!("{command:?}: {error}: run `cargo xtask prepare`"));

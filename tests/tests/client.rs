@@ -5,6 +5,7 @@ mod persons;
 mod reading;
 mod sender;
 mod telemetry;
+mod typescript;
 
 use watershed_tests::server::Server;
 

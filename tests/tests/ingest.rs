@@ -8,4 +8,5 @@ mod long;
 mod postgres;
 mod pump;
 mod segment_browser;
+mod worker_example;
 mod workers_tail;

@@ -1,5 +1,5 @@
-//! Checks of the JavaScript: Biome lints all of it (`biome.jsonc`), and `tsc --checkJs --strict` checks the types of
-//! the console and its tests (`tsconfig.json`).
+//! Checks of the JavaScript and TypeScript: Biome lints all of it (`biome.jsonc`), and `tsc --strict` checks the types
+//! of the client, and of the console and its tests (`tsconfig.json`).
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,6 +10,7 @@ use crate::prepare;
 pub(crate) fn lint(root: &Path) -> anyhow::Result<()> {
     let tools = install(root)?;
     prepare::run(tool(&tools, "biome", root).args(["ci", "--error-on-warnings"]))?;
+    prepare::run(tool(&tools, "tsc", root).args(["--noEmit", "--project", "clients/typescript"]))?;
     // The packages are outside the checkout, where tsc does not look by itself.
     let project = format!(
         r#"{{"extends": {:?}, "compilerOptions": {{"paths": {{"playwright-core": ["./node_modules/playwright-core"]}}}}}}"#,

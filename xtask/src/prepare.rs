@@ -80,6 +80,7 @@ pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
         &root.join("tests/foreign/mcp/package.json"),
         &folder.join("mcp"),
     )?;
+    worker(root, &folder.join("worker"))?;
     let nextest = Command::new(env!("CARGO"))
         .args(["nextest", "--version"])
         .output()?;
@@ -176,6 +177,44 @@ pub(crate) fn node(pins: &Path, folder: &Path) -> anyhow::Result<()> {
             .args(["ci", "--no-audit", "--no-fund", "--loglevel=error"])
             .current_dir(folder))
     })
+}
+
+/// A copy of the TypeScript client and of the example Worker, built as the example's README describes.
+fn worker(root: &Path, folder: &Path) -> anyhow::Result<()> {
+    let mut files = Vec::new();
+    let mut folders = vec![
+        root.join("clients/typescript"),
+        root.join("examples/worker"),
+    ];
+    while let Some(next) = folders.pop() {
+        for entry in fs::read_dir(next)? {
+            let path = entry?.path();
+            if !path.is_dir() {
+                files.push(path);
+            } else if ["src", "test"].iter().any(|name| path.ends_with(name)) {
+                folders.push(path);
+            }
+        }
+    }
+    files.sort();
+    install(
+        &Vec::from_iter(files.iter().map(PathBuf::as_path)),
+        folder,
+        || {
+            for file in &files {
+                let copy = folder.join(file.strip_prefix(root)?);
+                fs::create_dir_all(copy.with_file_name(""))?;
+                fs::copy(file, copy)?;
+            }
+            for step in ["ci --no-audit --no-fund", "run client", "run build"] {
+                run(installer("npm")
+                    .args(step.split(' '))
+                    .arg("--loglevel=error")
+                    .current_dir(folder.join("examples/worker")))?;
+            }
+            Ok(())
+        },
+    )
 }
 
 /// Records what was installed.

@@ -250,7 +250,9 @@ const PURE: &[&str] = &["schema", "sources"];
 const IMPURE: &[&str] = &["tokio", "rusqlite", "tonic", "object_store"];
 const CLOCKS: &[&str] = &["Utc::now", "Local::now", "SystemTime", "Instant"];
 
-const EXTENSIONS: &[&str] = &["rs", "md", "proto", "toml", "yaml", "js", "mjs", "py", "sh"];
+const EXTENSIONS: &[&str] = &[
+    "rs", "md", "proto", "toml", "yaml", "js", "mjs", "ts", "py", "sh",
+];
 /// Names the terms that it refuses.
 const TERMS_FILE: &str = "xtask/src/tidy/prose.rs";
 const FILE_LINES_MAX: usize = 500;

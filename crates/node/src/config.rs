@@ -43,14 +43,16 @@ pub(crate) use units::{DurationSetting, SizeSetting};
 pub(crate) use visitors::VisitorsConfig;
 
 const ENV_PREFIX: &str = "WATERSHED_";
-/// Read by the command line client, not by the server.
-const ENV_OF_CLIENT: [&str; 9] = [
+/// Read by the command line and other clients, not by the server.
+const ENV_OF_CLIENT: [&str; 11] = [
     "ca_file",
     "client_cert_file",
     "client_key_file",
     "key",
     "key_file",
     "endpoint",
+    "url",
+    "service",
     "http_endpoint",
     "postgres_url",
     "tenant",

@@ -33,6 +33,7 @@ const NEED_CHROMIUM: &str = "(test(#console::*) - test(=console::api) - test(=co
     | test(#ingest::browser::*) | test(#ingest::segment_browser::*) | test(#ingest::long::shop::*)
     | test(=reading::jaeger::long::ui_shows_search_trace_and_dependencies)
     | test(=limits::browsers::chromium_reads_only_from_allowed_origins)
+    | test(=client::typescript::page_of_another_origin_sends_with_a_public_key)
     | test(=access::clients::snippet_works_only_from_the_allowed_origin)
     | test(=senders::libraries::web_sdk_packed_rrweb_and_analytics_js_send_from_another_origin)
     | test(=reading::stream::long::a_browser_that_loses_the_network_comes_back_and_misses_nothing)";

@@ -143,8 +143,13 @@ fn variables_of_kubernetes_and_of_the_client_are_not_settings() {
     );
     assert_eq!(setting_of("WATERSHED_PORT_4317_TCP"), None);
     assert_eq!(
-        ["WATERSHED_ENDPOINT", "WATERSHED_POSTGRES_URL"].map(setting_of),
-        [None, None]
+        [
+            "WATERSHED_ENDPOINT",
+            "WATERSHED_POSTGRES_URL",
+            "WATERSHED_URL"
+        ]
+        .map(setting_of),
+        [None, None, None]
     );
 }
 
