@@ -4,6 +4,8 @@
 
 mod conventions;
 mod databases;
+mod first_event;
+mod identity;
 mod libraries;
 mod prometheus;
 mod requests;

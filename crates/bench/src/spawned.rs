@@ -103,7 +103,11 @@ pub(crate) fn launch(
 fn endpoint(lines: &mut impl Iterator<Item = String>) -> anyhow::Result<String> {
     let mut last = String::new();
     for line in lines {
-        match line.split("OTEL_EXPORTER_OTLP_ENDPOINT=").nth(1) {
+        match line
+            .split("OTEL_EXPORTER_OTLP_ENDPOINT=")
+            .nth(1)
+            .and_then(|rest| rest.split(' ').next())
+        {
             Some(endpoint) => return Ok(endpoint.to_owned()),
             None if line.trim().is_empty() => {}
             None => last = line,

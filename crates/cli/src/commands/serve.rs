@@ -56,7 +56,7 @@ fn announce(started: &Started) {
         out::print_note(&format!("  PostgreSQL  postgresql://{address}/default"));
     }
     out::print_note(&format!(
-        "  OTLP/gRPC   OTEL_EXPORTER_OTLP_ENDPOINT={scheme}://{grpc_addr}"
+        "  OTLP/gRPC   OTEL_EXPORTER_OTLP_ENDPOINT={scheme}://{grpc_addr} OTEL_EXPORTER_OTLP_PROTOCOL=grpc"
     ));
     out::print_note(&format!(
         "  OTLP/HTTP   OTEL_EXPORTER_OTLP_ENDPOINT={scheme}://{http_addr} OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf"
