@@ -1,14 +1,32 @@
-//! Reads the stack traces of Python, JavaScript, Java and Rust.
+//! Reads stack traces, and decides which frames are the application's.
 
-/// A call, without its position in the file.
-#[derive(Clone, Copy, Debug, Default)]
+mod calls;
+mod dotnet;
+mod go;
+mod php;
+mod python;
+mod ruby;
+mod rust;
+
+use std::borrow::Cow;
+
+/// A call.
+#[derive(Debug, Default)]
 pub(crate) struct Frame<'a> {
     /// Empty if the function has no name.
-    pub(crate) function: &'a str,
+    pub(crate) function: Cow<'a, str>,
     pub(crate) path: &'a str,
+    /// The line, or `:line:column`, in the languages whose rules need it.
+    pub(crate) position: &'a str,
+    /// The publisher's namespace, in the languages whose paths do not show it.
+    pub(crate) owner: &'a str,
     /// The line of source code, which only Python prints.
     pub(crate) code: &'a str,
     pub(crate) is_library: bool,
+    /// Whether it is JavaScript.
+    pub(crate) is_script: bool,
+    /// Whether unrelated code has the same name, as the closures of a list of routes do.
+    pub(crate) is_ambiguous: bool,
 }
 
 #[derive(Debug, Default)]
@@ -21,6 +39,10 @@ pub(crate) struct Stack<'a> {
     pub(crate) is_cause: bool,
     /// Whether the frames end where the exception was caught, so that their number varies.
     pub(crate) ends_at_handler: bool,
+    /// Whether the frames show where an error was recorded, and not where it arose.
+    pub(crate) starts_at_handler: bool,
+    /// Whether frames have paths only in builds with debug symbols.
+    pub(crate) has_optional_paths: bool,
 }
 
 const LIBRARY_PATHS: &[&str] = &[
@@ -36,32 +58,6 @@ const LIBRARY_PATHS: &[&str] = &[
     ".cargo/registry",
     ".cargo/git",
 ];
-const JAVA_LIBRARIES: &[&str] = &[
-    "java.",
-    "javax.",
-    "jakarta.",
-    "jdk.",
-    "sun.",
-    "com.sun.",
-    "kotlin.",
-    "kotlinx.",
-    "scala.",
-    "android.",
-    "org.apache.",
-    "org.eclipse.",
-    "org.hibernate.",
-    "org.postgresql.",
-    "org.springframework.",
-    "com.fasterxml.",
-    "com.google.",
-    "com.mysql.",
-    "com.zaxxer.",
-    "io.grpc.",
-    "io.netty.",
-    "io.opentelemetry.",
-    "reactor.",
-];
-const RUST_LIBRARIES: &[&str] = &["std", "core", "alloc", "tokio", "anyhow", "__rustc"];
 
 /// One pass over a short path is several times faster than a search for each part.
 fn is_library_path(path: &[u8]) -> bool {
@@ -73,16 +69,43 @@ fn is_library_path(path: &[u8]) -> bool {
 
 impl<'a> Stack<'a> {
     pub(crate) fn of(text: &'a str) -> Self {
-        let has = |frame: fn(&str) -> Option<Frame<'_>>| text.lines().find_map(frame).is_some();
-        // A message can quote the stack trace of another service, so the start decides first.
+        type Read = fn(&str) -> Stack<'_>;
+        let common: Read = |text| Stack::common(text, calls::frame);
+        let reader = |line: &str| -> Option<Read> {
+            Some(match () {
+                () if go::path(line).is_some() => go::read,
+                () if dotnet::frame(line).is_some() => dotnet::read,
+                () if php::call(line).is_some() => php::read,
+                () if php::dotted_frame(line).is_some() => php::read_dotted,
+                () if ruby::frame(line).is_some() => ruby::read,
+                () => calls::frame(line).or(python::frame(line)).map(|_| common)?,
+            })
+        };
+        // A message can quote the stack trace of another service. Only Python prints it last.
+        let is_python = text.starts_with("Traceback (") && text.contains("File \"");
+        let found = text
+            .lines()
+            .rev()
+            .take_while(|_| !is_python)
+            .find_map(reader);
+        found.unwrap_or(common)(text)
+    }
+
+    /// The reading of release 0.1.2.
+    pub(crate) fn former(text: &'a str) -> Self {
+        Self::common(text, calls::plain_frame)
+    }
+
+    /// Python, Rust, JavaScript or Java.
+    fn common(text: &'a str, frame: fn(&str) -> Option<Frame<'_>>) -> Self {
         let mut stack = if text.starts_with("Traceback (") {
-            Self::python(text)
+            python::read(text)
         } else if text.contains("tack backtrace:") || text.trim_start().starts_with("0: ") {
-            Self::rust(text)
-        } else if has(call_frame) {
-            Self::calls(text)
+            rust::read(text)
+        } else if text.lines().find_map(frame).is_some() {
+            calls::read(text, frame)
         } else {
-            Self::python(text)
+            python::read(text)
         };
         for frame in &mut stack.frames {
             frame.is_library |= is_library_path(frame.path.as_bytes());
@@ -90,88 +113,64 @@ impl<'a> Stack<'a> {
         stack
     }
 
-    /// Of chained tracebacks, the last is that of the reported exception.
-    fn python(text: &'a str) -> Self {
-        let mut stack = Self::default();
-        for line in text.lines() {
-            if line.starts_with("Traceback (") {
-                stack = Self::default();
-            } else if let Some(frame) = python_frame(line) {
-                stack.frames.push(frame);
-            } else if let Some(last) = stack.frames.last_mut() {
-                if !line.starts_with(' ') {
-                    stack.kind = stack.kind.or_else(|| kind(line));
-                } else if last.code.is_empty() && stack.kind.is_none() {
-                    last.code = line.trim();
-                }
-            }
-        }
-        stack.frames.reverse();
-        stack.ends_at_handler = true;
-        stack
+    /// The frames that are not known to be a library's.
+    pub(crate) fn own(&self) -> impl Iterator<Item = &Frame<'a>> {
+        self.frames.iter().filter(|frame| !frame.is_library)
     }
 
-    /// JavaScript, and Java, whose innermost cause counts because frameworks wrap exceptions.
-    fn calls(text: &'a str) -> Self {
-        let mut stack = Self {
-            kind: text.lines().next().and_then(kind),
-            ..Self::default()
+    /// The application's innermost frame. An owner is taken for a library if it declares the type
+    /// of an exception in `text`, and another owner calls it directly.
+    pub(crate) fn culprit(&self, text: &str) -> Option<&Frame<'a>> {
+        let Some(first) = self.own().next() else {
+            return self.frames.first();
         };
-        let mut outer = Vec::new();
-        for line in text.lines() {
-            if let Some(cause) = line.strip_prefix("Caused by: ") {
-                outer = std::mem::take(&mut stack.frames);
-                (stack.kind, stack.is_cause) = (kind(cause), true);
-            } else if line.trim_start().starts_with("[cause]") {
-                break;
-            } else if line.starts_with("\t\t") {
-                // The frames of a suppressed exception.
-            } else if let Some(shared) = line.strip_prefix("\t... ") {
-                let count = before(shared, " ").parse().unwrap_or(0);
-                let start = outer.len().saturating_sub(count);
-                stack.frames.extend(outer.drain(start..));
-            } else {
-                stack.frames.extend(call_frame(line));
-            }
-        }
-        stack
+        let declares = |line: &str| {
+            let name = line
+                .trim_start_matches("Caused by: ")
+                .trim_start_matches(" ---> ");
+            name.strip_prefix(first.owner)
+                .is_some_and(|rest| rest.starts_with('.'))
+        };
+        let last = self
+            .frames
+            .iter()
+            .rposition(|frame| frame.owner == first.owner)?;
+        let caller = self.frames.get(last + 1).filter(|frame| !frame.is_library);
+        caller
+            .filter(|_| text.lines().any(declares))
+            .or(Some(first))
     }
 
-    fn rust(text: &'a str) -> Self {
-        let mut frames = Vec::<Frame<'_>>::new();
-        let trace = text.rsplit_once("tack backtrace:");
-        for line in trace.map_or(text, |(_, trace)| trace).lines() {
-            let line = line.trim_start();
-            if let (Some(path), Some(last)) = (line.strip_prefix("at "), frames.last_mut()) {
-                last.path = without_position(path);
-            } else if let Some((number, name)) = line.split_once(": ")
-                && number.parse::<u16>().is_ok()
+    /// Ruby and PHP give a built-in function the position of its caller.
+    fn mark_built_in(&mut self, is_closure: impl Fn(usize, &Frame<'_>) -> bool) {
+        for at in 1..self.frames.len() {
+            let (frame, caller) = (&self.frames[at - 1], &self.frames[at]);
+            if (frame.path, frame.position) == (caller.path, caller.position)
+                && !is_closure(at - 1, frame)
             {
-                let name = name.split_once(" - ").map_or(name, |(_address, name)| name);
-                let function = match name.rsplit_once("::h") {
-                    Some((name, hash)) if hash.len() == 16 && is_hex(hash) => name,
-                    _ => name,
-                };
-                let owner = before(before(function.trim_start_matches('<'), "::"), "[");
-                frames.push(Frame {
-                    function,
-                    is_library: !function.contains("::") || RUST_LIBRARIES.contains(&owner),
-                    ..Frame::default()
-                });
+                self.frames[at - 1].is_library = true;
             }
         }
-        Self {
-            frames,
-            ..Self::default()
-        }
     }
+}
+
+/// Whether `name` is in one of the `namespaces`, which spaces separate.
+fn is_in(namespaces: &str, name: &str) -> bool {
+    let mut rests = namespaces
+        .split(' ')
+        .filter_map(|start| name.strip_prefix(start));
+    rests.any(|rest| rest.starts_with(['.', '/', '\\']))
+}
+
+fn is_number(text: &str) -> bool {
+    text.parse::<u32>().is_ok()
 }
 
 pub(crate) fn is_hex(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_hexdigit())
 }
 
-fn before<'a>(text: &'a str, end: &str) -> &'a str {
+pub(crate) fn before<'a>(text: &'a str, end: &str) -> &'a str {
     text.split_once(end).map_or(text, |(start, _)| start)
 }
 
@@ -186,61 +185,10 @@ fn kind(line: &str) -> Option<&str> {
 fn without_position(mut place: &str) -> &str {
     for _ in 0..2 {
         if let Some((path, number)) = place.rsplit_once(':')
-            && number.parse::<u32>().is_ok()
+            && is_number(number)
         {
             place = path;
         }
     }
     place
-}
-
-fn python_frame(line: &str) -> Option<Frame<'_>> {
-    let line = line.trim_start_matches([' ', '|']);
-    let (path, rest) = line.strip_prefix("File \"")?.split_once("\", line ")?;
-    Some(Frame {
-        function: rest.split_once(", in ").map_or("", |(_, name)| name),
-        path,
-        ..Frame::default()
-    })
-}
-
-/// `at name (place)` and `at place` of V8, `name@place` of Firefox and Safari, `at name(place)` of Java.
-fn call_frame(line: &str) -> Option<Frame<'_>> {
-    let Some(call) = line.trim_start().strip_prefix("at ") else {
-        let (function, place) = line.split_once('@')?;
-        let function = function.rsplit('*').next()?;
-        let is_frame = place.contains("://") && !function.contains(": ");
-        return script_frame(function, place).filter(|frame| is_frame && frame.path != place);
-    };
-    let call = call.trim_end_matches([' ', '{']);
-    let call = call.strip_prefix("async ").unwrap_or(call);
-    if let Some((function, place)) = call.split_once(" (") {
-        return script_frame(function, place.strip_suffix(')')?);
-    }
-    if let Some((name, place)) = call.split_once('(')
-        && !name.contains(':')
-    {
-        // A module or a class loader precedes the class, and an address follows a generated one.
-        let function = before(name, "/0x").rsplit('/').next()?;
-        let is_library = JAVA_LIBRARIES.iter().any(|name| function.starts_with(name));
-        return Some(Frame {
-            function,
-            path: without_position(before(place, ")")),
-            code: "",
-            is_library: is_library || function.contains("$$") || function.contains("$Proxy"),
-        });
-    }
-    script_frame("", call).filter(|frame| frame.path != call)
-}
-
-fn script_frame<'a>(function: &'a str, place: &'a str) -> Option<Frame<'a>> {
-    let path = without_position(place.trim_end());
-    // V8 adds the receiver's type and an alias, which depend on the caller.
-    let function = before(function, " [as ").rsplit(['.', ' ']).next()?;
-    Some(Frame {
-        function: if function.contains('<') { "" } else { function },
-        path,
-        code: "",
-        is_library: path == place || path.starts_with("node:") || path.starts_with("internal/"),
-    })
 }

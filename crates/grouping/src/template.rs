@@ -3,7 +3,7 @@
 /// Replaces a value.
 pub(crate) const MASK: &str = "<*>";
 /// The rest of a longer message is ignored.
-const MESSAGE_BYTES_MAX: usize = 1024;
+pub(crate) const MESSAGE_BYTES_MAX: usize = 1024;
 
 const SPACE: u8 = 1;
 const PUNCTUATION: u8 = 2;
