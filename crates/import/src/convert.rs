@@ -2,17 +2,20 @@
 
 use std::fmt::Write as _;
 
-use watershed_schema::Column;
+use watershed_schema::{Column, EventType, EventWriter};
 
 use crate::batches::{Batch, Batches};
 use crate::error::{Error, Reject};
 use crate::event::{self, Event, Rest};
 use crate::id_set::IdSet;
+use crate::identity::Identity;
 use crate::mapping::Mapped;
 use crate::presets::Slot;
 use crate::properties::Object;
 use crate::record::Reading;
 use crate::survey::{File, Import};
+use crate::time::TimeFormat;
+use crate::traits::Traits;
 
 /// A result of reading a file.
 #[derive(Debug)]
@@ -57,35 +60,76 @@ impl Conversion<'_> {
                 .text(Slot::Time)
                 .and_then(|text| options.time_format.read(text)[file.order as usize]);
             Ok((
+                row,
+                time,
                 event::moment(row, time, options)?,
                 Event::of(row, options, file.name())?,
             ))
         });
-        let (time_us, event) = match checked {
+        let (row, time, time_us, event) = match checked {
             Ok(checked) => checked,
             Err(Reject(reason)) => return self.emit(Output::Reject(line, reason)),
         };
         self.id.clear();
         write!(self.id, "{}-{:09}", file.digest, self.rows).map_err(Error::damaged)?;
-        let id = event.id(time_us).unwrap_or(self.id.as_str().into());
-        if self.stored.contains(&id)? {
-            self.unreported += 1;
-            return if self.unreported < STORED_STEP {
-                Ok(())
-            } else {
-                self.report_stored()
-            };
+        // An id depends on the time as the vendor wrote it.
+        let written = time.filter(|_| matches!(options.time_format, TimeFormat::Local));
+        let own_id = event.id(written
+            .and_then(|time| time.micros(None))
+            .unwrap_or(time_us));
+        let id = own_id.as_deref().unwrap_or(&self.id);
+        // An earlier release may not have found the column of the id.
+        let is_stored =
+            self.stored.contains(id)? || (own_id.is_some() && self.stored.contains(&self.id)?);
+        let added_id = file
+            .added
+            .contains(&self.rows)
+            .then(|| format!("{id}:traits"));
+        if is_stored && added_id.is_none() {
+            return self.skip();
         }
         let identity = match event.ids.of_link(event.call, options.preset) {
             Some(identity) => identity,
             None => event.ids.of_event(&self.import.linked)?,
         };
+        let merged = Traits::of(row, &event, options)
+            .map(|traits| self.import.first_times.json(&traits, time_us));
+        let traits = merged
+            .as_ref()
+            .map_or_else(|| row.object(Slot::Traits), Option::as_deref);
+        if is_stored {
+            self.skip()?;
+        } else {
+            let full = self.batches.add(line, time_us, |out| {
+                out.str(Column::Id, id);
+                out.int(Column::Timestamp, time_us);
+                event.write(&identity, traits, &file.styles, &mut self.rest, out);
+            })?;
+            self.send(full)?;
+        }
+        let Some(id) = added_id else { return Ok(()) };
+        if self.stored.contains(&id)? {
+            return self.skip();
+        }
         let full = self.batches.add(line, time_us, |out| {
             out.str(Column::Id, &id);
             out.int(Column::Timestamp, time_us);
-            event.write(&identity, &file.styles, &mut self.rest, out);
+            write_identify(&identity, traits, out);
         })?;
-        full.map_or(Ok(()), |batch| self.emit(Output::Batch(Box::new(batch))))
+        self.send(full)
+    }
+
+    fn send(&mut self, batch: Option<Batch>) -> Result<(), Error> {
+        batch.map_or(Ok(()), |batch| self.emit(Output::Batch(Box::new(batch))))
+    }
+
+    fn skip(&mut self) -> Result<(), Error> {
+        self.unreported += 1;
+        if self.unreported < STORED_STEP {
+            Ok(())
+        } else {
+            self.report_stored()
+        }
     }
 
     fn report_stored(&mut self) -> Result<(), Error> {
@@ -105,7 +149,7 @@ impl Conversion<'_> {
                 Ok(fields) => mapping.events(fields, &mut |row| self.add(line, row)),
                 Err(reject) => self.add(line, Err(reject)),
             })?;
-        if self.rows != self.file.rows {
+        if self.rows + self.file.added.len() as u64 != self.file.rows {
             return Err(Error::damaged(
                 "the file changed while it was read; remove the import and repeat it",
             ));
@@ -115,6 +159,20 @@ impl Conversion<'_> {
         }
         self.report_stored()
     }
+}
+
+fn write_identify(identity: &Identity<'_>, traits: Option<&str>, out: &mut EventWriter<'_>) {
+    for (column, value) in [
+        (Column::EventType, Some(EventType::Track.as_str())),
+        (Column::EventName, Some("identify")),
+        (Column::ActorId, identity.actor.as_deref()),
+        (Column::AnonymousId, identity.anonymous.as_deref()),
+    ] {
+        value.into_iter().for_each(|value| out.str(column, value));
+    }
+    traits
+        .into_iter()
+        .for_each(|json| out.json(Column::Traits, json));
 }
 
 impl Import {

@@ -9,10 +9,11 @@ use watershed_sources::Visit;
 use crate::error::Reject;
 use crate::identity::{self, Call, Identity, Ids};
 use crate::mapping::Mapped;
+use crate::names;
 use crate::options::{Options, Preset};
 use crate::presets::Slot;
 use crate::properties::{Object, Styles};
-use crate::record::Field;
+use crate::record::{self, Field};
 use crate::time::Time;
 
 /// The moment of a row whose time was read as `time`, in microseconds since 1970.
@@ -51,7 +52,7 @@ pub(crate) struct Event<'r, 'a> {
     pub(crate) ids: Ids<'r>,
     name: Cow<'r, str>,
     own_id: Option<&'r str>,
-    session: Option<&'r str>,
+    session: Option<Cow<'r, str>>,
     group: Option<&'r str>,
 }
 
@@ -68,7 +69,7 @@ impl<'r, 'a> Event<'r, 'a> {
         };
         let name = match call {
             Call::Track => {
-                let name = options.event.as_deref().or(row.text(Slot::Name));
+                let name = row.name(options);
                 name.ok_or_else(|| Reject("the row has no event name".to_owned()))?
                     .into()
             }
@@ -78,15 +79,24 @@ impl<'r, 'a> Event<'r, 'a> {
             Call::Alias => "alias".into(),
             Call::Group => "group".into(),
         };
+        let ids = Ids::of(row)?;
+        // Amplitude's mark of an event outside any session.
+        let session = identity::id(row, Slot::Session)?.filter(|id| *id != "-1");
+        // These vendors name a session by its start, which two devices can share.
+        let is_time = matches!(options.preset, Some(Preset::Amplitude | Preset::Ga4))
+            && options.session.is_none();
+        let session = session.map(|session| match ids.device().filter(|_| is_time) {
+            Some(device) => format!("{device}:{session}").into(),
+            None => session.into(),
+        });
         Ok(Self {
             row,
             options,
             call,
             name,
-            ids: Ids::of(row)?,
+            ids,
             own_id: identity::id(row, Slot::Id)?,
-            // Amplitude's mark of an event outside any session.
-            session: identity::id(row, Slot::Session)?.filter(|id| *id != "-1"),
+            session,
             group: identity::id(row, Slot::Group)?.filter(|_| call == Call::Group),
         })
     }
@@ -126,12 +136,22 @@ impl<'r, 'a> Event<'r, 'a> {
                     Slot::Time | Slot::Actor | Slot::Anonymous | Slot::Session | Slot::Distinct => {
                         true
                     }
-                    Slot::Name => self.options.event.is_none(),
+                    Slot::Name => {
+                        self.options.event.is_none() || self.options.event_column.is_some()
+                    }
                     Slot::Id => {
                         self.options.id.is_none() && self.options.preset != Some(Preset::Mixpanel)
                     }
                     Slot::Call => Call::of_message(self.row).is_some(),
                     Slot::Linked => self.call == Call::Alias,
+                    // Operations such as `$add` do not become traits.
+                    Slot::Profile => {
+                        self.call != Call::Group
+                            && found.field.members().is_some_and(|all| {
+                                self.options.preset != Some(Preset::Amplitude)
+                                    || !all.iter().any(|field| field.name.starts_with('$'))
+                            })
+                    }
                     Slot::Traits | Slot::Context | Slot::Properties => {
                         found.field.members().is_some()
                     }
@@ -161,9 +181,23 @@ impl<'r, 'a> Event<'r, 'a> {
                     .any(|name| name.eq_ignore_ascii_case(&field.name)))
     }
 
+    /// An event has one group, so of several types the first in the alphabet counts.
+    fn group_context(&self) -> Option<String> {
+        let groups = self.row.get(Slot::Groups)?.field.members()?;
+        let mut group = groups
+            .into_iter()
+            .filter(|group| group.text().is_some())
+            .min_by(|a, b| a.name.cmp(&b.name))?;
+        if let Some(items) = record::items(&group.raw) {
+            group.raw = items.first()?.get().to_owned().into();
+        }
+        Some(serde_json::json!({ "groupId": group.text()? }).to_string())
+    }
+
     fn write_rest(
         &self,
         identity: &Identity<'_>,
+        traits: Option<&str>,
         styles: &Styles,
         rest: &mut Rest,
         out: &mut EventWriter<'_>,
@@ -194,15 +228,7 @@ impl<'r, 'a> Event<'r, 'a> {
         if let Some(previous) = &identity.previous {
             data.text("previousId", previous);
         }
-        let object = |slot| {
-            self.row
-                .get(slot)
-                .filter(|found| found.text.starts_with('{') && found.field.members().is_some())
-        };
-        let (traits, properties) = (
-            object(Slot::Traits).map(|found| found.text.as_ref()),
-            properties.finish(),
-        );
+        let (group, properties) = (self.group_context(), properties.finish());
         // In a table, the other columns of an identify or group call are its traits.
         let is_table = self
             .options
@@ -223,7 +249,7 @@ impl<'r, 'a> Event<'r, 'a> {
             (Column::Traits, traits),
             (
                 Column::Context,
-                object(Slot::Context).map(|found| found.text.as_ref()),
+                self.row.object(Slot::Context).or(group.as_deref()),
             ),
             (Column::Data, data.finish()),
         ] {
@@ -235,6 +261,7 @@ impl<'r, 'a> Event<'r, 'a> {
     pub(crate) fn write(
         &self,
         identity: &Identity<'_>,
+        traits: Option<&str>,
         styles: &Styles,
         rest: &mut Rest,
         out: &mut EventWriter<'_>,
@@ -253,7 +280,7 @@ impl<'r, 'a> Event<'r, 'a> {
         for (column, value) in [
             (Column::ActorId, identity.actor.as_deref()),
             (Column::AnonymousId, identity.anonymous.as_deref()),
-            (Column::SessionId, self.session),
+            (Column::SessionId, self.session.as_deref()),
             (Column::ResourceType, self.group.map(|_| "group")),
             (Column::ResourceId, self.group),
         ] {
@@ -267,6 +294,16 @@ impl<'r, 'a> Event<'r, 'a> {
                 }
                 // The mark of PostHog and Mixpanel for a visit without a referrer.
                 Slot::Text(_) if found.text == "$direct" => {}
+                // That of GA4 for an unknown value.
+                Slot::Text(_) if found.text == "(not set)" => {}
+                Slot::Country if let Some(code) = names::country(&found.text) => {
+                    visit.write(out, Column::GeoCountry, code);
+                }
+                Slot::System if let Some(name) = names::system(&found.text) => {
+                    visit.write(out, Column::OsName, name);
+                    let version = row.text(Slot::SystemVersion).unwrap_or_default();
+                    visit.write(out, Column::OsVersion, version);
+                }
                 Slot::Text(column) => visit.write(out, column, &found.text),
                 _ => {}
             }
@@ -278,6 +315,6 @@ impl<'r, 'a> Event<'r, 'a> {
             row.text(Slot::Query),
         );
         visit.finish(out);
-        self.write_rest(identity, styles, rest, out);
+        self.write_rest(identity, traits, styles, rest, out);
     }
 }

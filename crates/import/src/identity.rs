@@ -35,7 +35,7 @@ impl Call {
     }
 
     pub(crate) fn of(row: &Mapped<'_, '_>, options: &Options, file: &str) -> Self {
-        let name = options.event.as_deref().or(row.text(Slot::Name));
+        let name = row.name(options);
         let has = |slot| row.named.contains(&slot);
         match (options.preset, name) {
             (Some(Preset::Segment), _) if let Some(call) = Self::of_message(row) => call,
@@ -63,7 +63,7 @@ impl Call {
             | (Some(_), Some("$pageview" | "$mp_web_page_view" | "[Amplitude] Page Viewed")) => {
                 Self::Page
             }
-            (Some(_), Some("$screen")) => Self::Screen,
+            (Some(_), Some("$screen")) | (Some(Preset::Ga4), Some("screen_view")) => Self::Screen,
             (None, Some("identify")) | (Some(_), Some("$identify" | "$set")) => Self::Identify,
             (Some(_), Some("$create_alias" | "$merge" | "$merge_dangerously")) => Self::Alias,
             (Some(Preset::PostHog), Some("$groupidentify")) => Self::Group,
@@ -141,6 +141,16 @@ impl<'r> Ids<'r> {
         })
     }
 
+    /// The id that the row's traits belong to.
+    pub(crate) fn person(&self) -> Option<&'r str> {
+        self.user.or(self.distinct).or(self.device)
+    }
+
+    /// The id within which a vendor's session ids are unique.
+    pub(crate) fn device(&self) -> Option<&'r str> {
+        self.device.or(self.user)
+    }
+
     /// `None` if the row does not show whether its distinct id is a user's.
     fn is_anonymous(&self) -> Option<bool> {
         let by_others = || match self.user {
@@ -196,8 +206,10 @@ impl<'r> Ids<'r> {
     pub(crate) fn of_event(&self, linked: &IdSet) -> io::Result<Identity<'r>> {
         let is_anonymous = match (self.distinct, self.is_anonymous()) {
             (None, _) => false,
-            (_, Some(is_anonymous)) => is_anonymous,
-            (Some(distinct), None) => linked.contains(distinct)?,
+            (_, Some(true)) => true,
+            _ if self.is_identified.is_some() || self.user.is_some() => false,
+            // After a logout, the anonymous id differs from that of the device.
+            (Some(distinct), _) => linked.contains(distinct)?,
         };
         let (actor, anonymous) = if is_anonymous {
             (self.user, self.distinct)

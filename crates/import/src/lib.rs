@@ -11,14 +11,17 @@ mod event;
 mod id_set;
 mod identity;
 mod mapping;
+mod names;
 mod number;
 mod options;
 mod presets;
 mod properties;
 mod read;
 mod record;
+mod reshape;
 mod survey;
 mod time;
+mod traits;
 
 pub use batches::Batch;
 pub use convert::{Output, Sink};

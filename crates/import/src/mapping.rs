@@ -4,9 +4,10 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 
 use crate::error::{Error, Reject};
-use crate::options::Options;
+use crate::options::{Options, Preset};
 use crate::presets::{self, Slot};
 use crate::record::{self, Field};
+use crate::reshape;
 
 /// The slots that the fields of one object fill, by their [`normal`] names.
 #[derive(Default)]
@@ -85,6 +86,24 @@ impl<'a> Mapped<'_, 'a> {
         self.get(slot).map(|found| found.text.as_ref())
     }
 
+    /// The text of a slot, if it is a JSON object.
+    pub(crate) fn object(&self, slot: Slot) -> Option<&str> {
+        let found = self
+            .get(slot)
+            .filter(|found| found.field.members().is_some());
+        found.map(|found| found.text.as_ref())
+    }
+
+    /// The name of the event, as the vendor or an option gives it.
+    pub(crate) fn name<'n>(&'n self, options: &'n Options) -> Option<&'n str> {
+        let (given, own) = (options.event.as_deref(), self.text(Slot::Name));
+        let name = match options.event_column {
+            Some(_) => own.or(given),
+            None => given.or(own),
+        };
+        name.or((options.preset == Some(Preset::Umami)).then_some("page_view"))
+    }
+
     fn fill(&mut self, rules: &Rules, fields: &[Field<'a>], is_top: bool, key: &mut Vec<u8>) {
         for (place, field) in fields.iter().enumerate() {
             let Some(rule) = rules.get(&field.name, key) else {
@@ -141,7 +160,10 @@ pub(crate) fn named(options: &Options) -> impl Iterator<Item = (Slot, &'static s
         .filter_map(|(slot, flag, path)| Some((slot, flag, path.as_deref()?)))
 }
 
-pub(crate) struct Mapping(Rules);
+pub(crate) struct Mapping {
+    rules: Rules,
+    preset: Option<Preset>,
+}
 
 /// Takes an event of a row.
 pub(crate) type EachEvent<'e> =
@@ -150,14 +172,18 @@ pub(crate) type EachEvent<'e> =
 impl Mapping {
     pub(crate) fn new(options: &Options) -> Self {
         let mut rules = Rules::default();
-        named(options).for_each(|(slot, _, path)| rules.add(path, slot, 0));
+        named(options)
+            .for_each(|(slot, _, path)| rules.add(reshape::name(options.preset, path), slot, 0));
         let implied = presets::paths(options.preset).iter().chain(presets::COMMON);
         let implied = implied.filter(|(slot, _)| named(options).all(|(own, ..)| own != *slot));
         let paths = implied.flat_map(|(slot, paths)| paths.split(' ').map(|path| (*slot, path)));
         for (rank, (slot, path)) in paths.enumerate() {
             rules.add(path, slot, rank);
         }
-        Self(rules)
+        Self {
+            rules,
+            preset: options.preset,
+        }
     }
 
     /// Whether a column of this name has the time, or JSON with the time.
@@ -166,7 +192,9 @@ impl Mapping {
             rule.targets.iter().any(|target| target.slot == Slot::Time)
                 || rule.members.0.values().any(has_time)
         }
-        self.0.get(name, &mut Vec::new()).is_some_and(has_time)
+        self.rules
+            .get(reshape::name(self.preset, name), &mut Vec::new())
+            .is_some_and(has_time)
     }
 
     /// `list` names the list that the first fields are from, and gives their number.
@@ -181,17 +209,19 @@ impl Mapping {
             Vec::with_capacity(32),
         );
         if let Some((name, count)) = list
-            && let Some(rule) = self.0.get(name, &mut key)
+            && let Some(rule) = self.rules.get(name, &mut key)
         {
             mapped.fill(&rule.members, &fields[..count], true, &mut key);
         }
-        mapped.fill(&self.0, fields, true, &mut key);
+        mapped.fill(&self.rules, fields, true, &mut key);
         mapped
     }
 
     /// A row is one event. If it has no time but a list of objects with times, each of them is an
     /// event, and also gets the other fields of the row.
     pub(crate) fn events(&self, fields: &[Field<'_>], each: EachEvent<'_>) -> Result<(), Error> {
+        let reshaped = reshape::fields(self.preset, fields);
+        let fields = reshaped.as_deref().unwrap_or(fields);
         let whole = self.map(fields, None);
         if whole.get(Slot::Time).is_some() {
             return each(Ok(&whole));

@@ -14,6 +14,10 @@ pub enum Preset {
     Mixpanel,
     /// A raw export, or a warehouse table.
     Amplitude,
+    /// The export of Google Analytics 4 to `BigQuery`.
+    Ga4,
+    /// The table `website_event`.
+    Umami,
 }
 
 /// The options of an import. A column is a name, or a path with dots. It wins over that of the preset.
@@ -31,7 +35,7 @@ pub struct Options {
     pub session: Option<String>,
     /// The column that identifies an event among those of its name.
     pub id: Option<String>,
-    /// The name of all events.
+    /// The name of all events, or with `event_column` of those that have none.
     pub event: Option<String>,
     /// The column of the event's name.
     pub event_column: Option<String>,

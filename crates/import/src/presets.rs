@@ -27,7 +27,18 @@ pub(crate) enum Slot {
     /// A flag that is true if `Distinct` is a user's.
     IsIdentified,
     Group,
+    /// An object with the event's group of each type.
+    Groups,
     Traits,
+    /// Traits that count only if the person lacks them.
+    TraitsOnce,
+    /// All traits that the person had at the time.
+    Profile,
+    /// The English name of a country.
+    Country,
+    /// The name of an operating system or of a browser.
+    System,
+    SystemVersion,
     Context,
     Url,
     Path,
@@ -165,8 +176,11 @@ const POSTHOG: Paths = &[
     (Slot::Group, "properties.$group_key"),
     (
         Slot::Traits,
-        "properties.$group_set properties.$set $set set properties.$set_once set_once",
+        "properties.$group_set properties.$set $set set",
     ),
+    (Slot::TraitsOnce, "properties.$set_once $set_once set_once"),
+    (Slot::Profile, "person_properties"),
+    (Slot::Groups, "properties.$groups"),
     (Slot::Url, "properties.$current_url"),
     (Slot::Text(Column::HttpReferrer), "properties.$referrer"),
     (
@@ -222,7 +236,13 @@ const AMPLITUDE: Paths = &[
     (Slot::Anonymous, "device_id"),
     (Slot::Session, "session_id"),
     (Slot::Properties, "event_properties"),
-    (Slot::Traits, "user_properties.$set user_properties"),
+    (Slot::Traits, "user_properties.$set"),
+    (Slot::TraitsOnce, "user_properties.$setOnce"),
+    (Slot::Profile, "user_properties"),
+    (Slot::Groups, "groups"),
+    (Slot::Country, "country"),
+    (Slot::System, "os_name"),
+    (Slot::SystemVersion, "os_version"),
     (Slot::Url, "event_properties.[Amplitude]_Page_Location"),
     (
         Slot::Text(Column::HttpReferrer),
@@ -232,12 +252,51 @@ const AMPLITUDE: Paths = &[
     (Slot::Text(Column::GeoCity), "city"),
 ];
 
+const GA4: Paths = &[
+    (Slot::Time, "event_timestamp"),
+    (Slot::Name, "event_name"),
+    (Slot::Actor, "user_id"),
+    (Slot::Anonymous, "user_pseudo_id"),
+    (Slot::Session, "event_params.ga_session_id"),
+    (Slot::Properties, "event_params"),
+    (Slot::Profile, "user_properties"),
+    (Slot::Url, "event_params.page_location"),
+    (Slot::Country, "geo.country"),
+    (Slot::Text(Column::GeoCity), "geo.city"),
+    (
+        Slot::Text(Column::HttpReferrer),
+        "event_params.page_referrer",
+    ),
+    (Slot::Text(Column::PageTitle), "event_params.page_title"),
+    (Slot::Text(Column::OsName), "device.operating_system"),
+    (Slot::Text(Column::DeviceType), "device.category"),
+];
+
+/// Its `session_id` names a visitor.
+const UMAMI: Paths = &[
+    (Slot::Time, "created_at"),
+    (Slot::Name, "event_name"),
+    (Slot::Id, "event_id"),
+    (Slot::Actor, "distinct_id"),
+    (Slot::Anonymous, "session_id"),
+    (Slot::Session, "visit_id"),
+    (Slot::Path, "url_path"),
+    (Slot::Query, "url_query"),
+    (Slot::Text(Column::PageTitle), "page_title"),
+    (Slot::Text(Column::OsName), "os"),
+    (Slot::Text(Column::DeviceType), "device"),
+    (Slot::Text(Column::GeoCountry), "country"),
+    (Slot::Text(Column::GeoCity), "city"),
+];
+
 pub(crate) fn paths(preset: Option<Preset>) -> Paths {
     match preset {
         Some(Preset::Segment) => SEGMENT,
         Some(Preset::PostHog) => POSTHOG,
         Some(Preset::Mixpanel) => MIXPANEL,
         Some(Preset::Amplitude) => AMPLITUDE,
+        Some(Preset::Ga4) => GA4,
+        Some(Preset::Umami) => UMAMI,
         None => &[],
     }
 }

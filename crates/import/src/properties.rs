@@ -18,9 +18,19 @@ pub(crate) struct Style {
 
 /// The styles of the columns of a file.
 #[derive(Debug, Default)]
-pub(crate) struct Styles(BTreeMap<String, Style>);
+pub(crate) struct Styles {
+    columns: BTreeMap<String, Style>,
+    others: Style,
+}
 
 impl Styles {
+    /// For cells that a program wrote, with decimal points.
+    pub(crate) fn with_points() -> Self {
+        let mut styles = Self::default();
+        styles.others.decimal = Some(Decimal::Point);
+        styles
+    }
+
     /// A column that does not show its decimal separator has that of the other columns.
     pub(crate) fn decide(
         columns: BTreeMap<String, Evidence>,
@@ -85,7 +95,10 @@ impl Styles {
                 },
             );
         }
-        Ok(Self(styles))
+        Ok(Self {
+            columns: styles,
+            others: Style::default(),
+        })
     }
 }
 
@@ -129,22 +142,26 @@ impl Object {
         self.quote(text);
     }
 
+    pub(crate) fn json(&mut self, name: &str, json: &str) {
+        self.name(name);
+        self.0.push_str(json);
+    }
+
     /// Adds a field unless it has no value.
     pub(crate) fn field(&mut self, field: &Field<'_>, styles: &Styles) {
         let raw = field.raw.as_ref();
         if field.kind == Kind::Json {
             if raw != "null" {
-                self.name(&field.name);
-                self.0.push_str(raw);
+                self.json(&field.name, raw);
             }
             return;
         }
         let style = || {
             styles
-                .0
+                .columns
                 .get(field.name.as_ref())
                 .copied()
-                .unwrap_or_default()
+                .unwrap_or(styles.others)
         };
         if matches!(raw, "" | "NULL" | "\\N") || (field.is_missing_mark() && style().has_numbers) {
             return;

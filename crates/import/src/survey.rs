@@ -1,6 +1,6 @@
 //! The first reading of the files: their digests, and how their dates and numbers are written.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
@@ -8,6 +8,7 @@ use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 use crate::error::{Error, Reject};
 use crate::event::{self, Event};
 use crate::id_set::IdSet;
+use crate::identity::Call;
 use crate::mapping::{self, Mapped, Mapping};
 use crate::number::Evidence;
 use crate::options::{Options, Preset};
@@ -15,7 +16,8 @@ use crate::presets::Slot;
 use crate::properties::Styles;
 use crate::read::{self, Input};
 use crate::record::{Field, Kind, Reading};
-use crate::time::Order;
+use crate::time::{Order, Time, TimeFormat};
+use crate::traits::{AddedCalls, FirstTimes, Traits};
 
 /// The files of one command, and how to read them.
 pub struct Import {
@@ -23,6 +25,7 @@ pub struct Import {
     pub(crate) mapping: Mapping,
     /// The anonymous ids that the files link to users.
     pub(crate) linked: IdSet,
+    pub(crate) first_times: FirstTimes,
 }
 
 /// A file that was surveyed.
@@ -32,7 +35,7 @@ pub struct File {
     pub import: String,
     /// A digest of its rows, whatever their compression, encoding and separator.
     pub digest: String,
-    /// Its rows, valid or not. Each event of a nested list counts.
+    /// Its rows, valid or not. Each event of a nested list counts, and each added `identify` call.
     pub rows: u64,
     /// Whether a row has an id of its own.
     pub has_ids: bool,
@@ -41,6 +44,8 @@ pub struct File {
     /// Decisions about it that the user should know of.
     pub notes: Vec<String>,
     pub(crate) input: Input,
+    /// The rows that get an `identify` call for their user properties.
+    pub(crate) added: BTreeSet<u64>,
     pub(crate) order: Order,
     pub(crate) styles: Styles,
 }
@@ -94,6 +99,9 @@ impl Dates {
 struct Survey {
     rows: u64,
     has_ids: bool,
+    /// Whether a time does not depend on the zone.
+    has_exact_times: bool,
+    added: AddedCalls,
     dates: Dates,
     columns: BTreeMap<String, Evidence>,
     /// The slots that a row has a column for.
@@ -109,6 +117,7 @@ impl Survey {
         row: &Mapped<'_, '_>,
         event: Result<&Event<'_, '_>, &Reject>,
         options: &Options,
+        first_times: &mut FirstTimes,
     ) {
         for slot in &row.named {
             if !self.named.contains(slot) {
@@ -139,6 +148,16 @@ impl Survey {
             if let Some(us) = time.and_then(|time| event::moment(row, Some(time), options).ok()) {
                 *range =
                     Some(range.map_or((us, us), |(first, last)| (first.min(us), last.max(us))));
+            }
+        }
+        self.has_exact_times |= matches!(times[0], Some(Time::Exact(_)));
+        if let Some(traits) = Traits::of(row, event, options)
+            && let Ok(time_us) =
+                event::moment(row, times[0].filter(|_| times[0] == times[1]), options)
+        {
+            first_times.add(&traits, time_us);
+            if event.call != Call::Identify {
+                self.added.offer(&traits, time_us, self.rows);
             }
         }
         self.has_ids |= event.has_own_id();
@@ -204,6 +223,7 @@ impl Import {
             mapping: Mapping::new(&options),
             options,
             linked: IdSet::default(),
+            first_times: FirstTimes::default(),
         }
     }
 
@@ -283,6 +303,7 @@ impl Import {
             options,
             mapping,
             linked,
+            first_times,
         } = self;
         let (mut survey, mut hasher) = (Survey::default(), Xxh3::new());
         let is_time = |name: &str| mapping.is_time(name);
@@ -299,12 +320,18 @@ impl Import {
                     return Ok(());
                 };
                 let event = Event::of(row, options, &input.name);
-                survey.add(line, row, event.as_ref(), options);
+                survey.add(line, row, event.as_ref(), options, first_times);
                 let link = event
                     .ok()
                     .filter(|_| has_distinct_ids)
                     .and_then(|event| event.ids.of_link(event.call, options.preset));
-                let anonymous = link.and_then(|link| link.previous.or(link.anonymous));
+                let Some(link) = link else { return Ok(()) };
+                let anonymous = link.previous.or(link.anonymous);
+                if let (Some(Preset::PostHog), Some(id), Some(user)) =
+                    (options.preset, &anonymous, link.actor)
+                {
+                    first_times.link(id, &user);
+                }
                 Ok(anonymous.map_or(Ok(()), |id| linked.insert(&id))?)
             };
             match fields {
@@ -317,10 +344,20 @@ impl Import {
             options.decimal,
             &mut reading,
         )?;
+        let added = std::mem::take(&mut survey.added).rows();
+        let is_local = matches!(options.time_format, TimeFormat::Local);
+        if options.preset == Some(Preset::Mixpanel)
+            && options.zone.is_some()
+            && survey.has_exact_times
+            && !is_local
+        {
+            reading.notes.push("the time zone has no effect on these times; if the project exports local time, as those from before 2023 do, add --time-format local".to_owned());
+        }
         let file = File {
             import: String::new(),
             digest: format!("{:016x}", hasher.digest()),
-            rows: survey.rows,
+            rows: survey.rows + added.len() as u64,
+            added,
             has_ids: survey.has_ids,
             range_us: None,
             notes: reading.notes,

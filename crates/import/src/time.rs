@@ -29,6 +29,8 @@ pub enum TimeFormat {
     MonthFirst,
     /// A number of units since 1970; the unit in nanoseconds.
     Epoch(i128),
+    /// Like `Any`, but numbers count from 1970 on the local clock.
+    Local,
     /// The day number of a spreadsheet.
     Spreadsheet,
     /// A pattern of `strftime`.
@@ -46,13 +48,14 @@ impl FromStr for TimeFormat {
             "ms" => Self::Epoch(1_000_000),
             "us" => Self::Epoch(1_000),
             "ns" => Self::Epoch(1),
+            "local" => Self::Local,
             "excel" => Self::Spreadsheet,
             _ => {
                 let items = StrftimeItems::new(text)
                     .parse_to_owned()
                     .ok()
                     .filter(|_| text.contains('%'));
-                let expected = "expected dmy, mdy, s, ms, us, ns, excel, or a pattern such as '%d/%m/%Y %H:%M'";
+                let expected = "expected dmy, mdy, s, ms, us, ns, local, excel, or a pattern such as '%d/%m/%Y %H:%M'";
                 Self::Pattern(items.ok_or_else(|| Error::Options(expected.to_owned()))?)
             }
         })
@@ -98,6 +101,9 @@ impl TimeFormat {
             Self::Epoch(unit_ns) => scaled(text, *unit_ns).map(Time::Exact),
             Self::Spreadsheet => spreadsheet(text),
             Self::Pattern(items) => pattern(text, items),
+            Self::Local if let Some(Time::Exact(us)) = number(text) => {
+                DateTime::from_timestamp_micros(us).map(|time| Time::Local(time.naive_utc()))
+            }
             _ if scaled(text, 1).is_some() => number(text),
             _ => {
                 let Some(written) = written::read(text) else {

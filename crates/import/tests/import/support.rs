@@ -54,11 +54,16 @@ impl Outcome {
 }
 
 pub(crate) fn import_path(path: &Path, options: Options) -> Result<Outcome, Error> {
+    resume(path, options, &IdSet::default())
+}
+
+/// Imports the rows that are not `stored`.
+pub(crate) fn resume(path: &Path, options: Options, stored: &IdSet) -> Result<Outcome, Error> {
     let (mut import, mut outcome) = (Import::new(options), Outcome::default());
     for file in import.survey(path, "file", &|_, _| {})? {
         let mut events = Vec::new();
         outcome.notes.extend(file.notes.clone());
-        import.convert(&file, &IdSet::default(), &mut |output| {
+        import.convert(&file, stored, &mut |output| {
             match output {
                 Output::Batch(batch) => events.extend(
                     batch

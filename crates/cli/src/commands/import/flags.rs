@@ -28,11 +28,11 @@ pub(crate) struct Flags {
     /// Column of the time. A column may be a path with dots.
     #[arg(long, value_name = "COLUMN", required_unless_present_any = ["preset", "list"])]
     time: Option<String>,
-    /// Name of all events.
+    /// Name of all events, or of those that have none in --event-column.
     #[arg(long, value_name = "NAME", required_unless_present_any = ["event_column", "preset", "list"], value_parser = clap::builder::NonEmptyStringValueParser::new())]
     event: Option<String>,
     /// Column of the event's name.
-    #[arg(long, value_name = "COLUMN", conflicts_with = "event")]
+    #[arg(long, value_name = "COLUMN")]
     event_column: Option<String>,
     /// Column of the user id.
     #[arg(long, value_name = "COLUMN")]
@@ -46,7 +46,7 @@ pub(crate) struct Flags {
     /// Column that identifies an event, so that overlapping files add it once.
     #[arg(long, value_name = "COLUMN")]
     id: Option<String>,
-    /// dmy or mdy for dates such as 1/2/2024; s, ms, us, ns or excel for numbers; or a pattern such as '%d/%m/%Y %H:%M'.
+    /// dmy or mdy for dates such as 1/2/2024; s, ms, us, ns, local or excel for numbers; or a pattern such as '%d/%m/%Y %H:%M'.
     #[arg(long, value_name = "FORMAT")]
     time_format: Option<String>,
     /// Zone of times without an offset [default: that of --tz].
@@ -79,6 +79,8 @@ enum Vendor {
     Posthog,
     Mixpanel,
     Amplitude,
+    Ga4,
+    Umami,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -120,6 +122,8 @@ impl Flags {
                 Vendor::Posthog => Preset::PostHog,
                 Vendor::Mixpanel => Preset::Mixpanel,
                 Vendor::Amplitude => Preset::Amplitude,
+                Vendor::Ga4 => Preset::Ga4,
+                Vendor::Umami => Preset::Umami,
             }),
             time: self.time.clone(),
             actor: self.actor.clone(),
