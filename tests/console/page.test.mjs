@@ -272,3 +272,149 @@ test("data-replay without rrweb warns, and data-off=errors wraps and reports not
   );
   assert.deepEqual(await stored("event_name", "event_name IN ('error', 'After')"), ["After"]);
 });
+
+const ERROR = "concat_ws(' ', event_name, error_message, json_get(data, 'handled'))";
+const LINE = "concat_ws(' ', event_name, log_level, log_message)";
+const ROUTE = "json_get(attributes, 'http.route')";
+
+test("captureError reports a caught error with its details, also before the script has loaded", async (t) => {
+  const early = `<script>(window.watershed ||= []).push(["captureError", new RangeError("early")])</script>`;
+  const { page, expect } = await open(t, early + snippet());
+  await page.evaluate(`const cycle = {}; cycle.self = cycle;
+    watershed.captureError(new TypeError("late"), {
+      cycle, componentStack: "at Cart (/app.js?token=SECRET:1:2)" + " ".repeat(20000), large: ["x".repeat(20000)], items: 3 });
+    for (let n = 0; n < 30; n++) watershed.captureError("again");
+    console.error("not watched")`);
+  const again = Array(10).fill("error again true");
+  await expect(ERROR, "error_fingerprint IS NOT NULL", ["error early true", "error late true", ...again]);
+  const details = { componentStack: "at Cart (/app.js?token=:1:2)".padEnd(8000), items: 3 };
+  await expect("json_get(data, 'details')", "error_type = 'TypeError'", [JSON.stringify(details)]);
+  await expect("count(*)", "event_type = 'log'", [0]);
+});
+
+test("an error that is logged, captured and thrown is reported once", async (t) => {
+  const { page, expect } = await open(t, snippet("data-console"));
+  await page.evaluate(`(async () => {
+    const [logged, boundary, thrown, sent, twice] = ["logged", "boundary", "thrown", "sent", "twice"].map((text) => new Error(text));
+    console.error("Saving failed:", logged);
+    console.error(boundary);
+    watershed.captureError(boundary, { componentStack: "at Cart" });
+    console.error(thrown);
+    reportError(thrown);
+    watershed.captureError(thrown);
+    watershed.captureError(sent);
+    await watershed.flush();
+    console.error(sent);
+    reportError(sent);
+    reportError(twice);
+    reportError(twice);
+    watershed.track("Done");
+  })()`);
+  await expect("event_name", "event_type = 'track'", ["Done"]);
+  await expect(ERROR, "(outcome = 'error' OR event_type = 'log')", [
+    "error boundary true",
+    "error logged true",
+    "error sent true",
+    "error thrown false",
+    "error twice false",
+    "error twice false",
+  ]);
+  await expect("json_get(data, 'details.componentStack')", "error_message = 'boundary'", ["at Cart"]);
+  await expect("json_get(data, 'logged')", "error_message = 'logged'", ['["Saving failed:","Error: logged"]']);
+});
+
+test("data-console stores errors and warnings, without secrets and without our own", async (t) => {
+  const { page, warnings, expect } = await open(t, snippet("data-console"));
+  await page.evaluate(`const cycle = {}; cycle.self = cycle;
+    watershed.track(7);
+    console.log("quiet");
+    console.warn("%s left", 3, { url: "/a?token=SECRET" }, cycle, null);
+    console.error("no", "/b?code=SECRET", { get noisy() { console.error("inner"); return 1 } })`);
+  await expect(LINE, "event_type = 'log'", [
+    'console.error error no /b?code= {"noisy":1}',
+    'console.warn warn 3 left {"url":"/a?token="} [object Object] null',
+  ]);
+  assert.match(warnings.join("\n"), /^watershed: the name in track.*\n.*left/);
+});
+
+test("data-console takes levels, each limited in number and size", async (t) => {
+  const { page, expect } = await open(t, snippet('data-console="log error"'));
+  await page.evaluate(`for (let n = 0; n < 30; n++) console.log("x".repeat(5000), "y");
+    for (let n = 0; n < 200; n++) console.log(n);
+    console.warn("not listed");
+    console.error("still heard")`);
+  const sizes = "concat_ws(' ', log_level, count(*), max(length(log_message)))";
+  await expect(sizes, "event_type = 'log' GROUP BY log_level", ["error 1 11", "info 100 2000"]);
+  await expect("count(*)", "log_message LIKE 'x%'", [10]);
+});
+
+test("service, release, environment and route are on the rows of the script and of analytics.js", async (t) => {
+  const tag = snippet('data-replay data-console data-service="web" data-release="1.4" data-environment="prod"');
+  const { page, expect } = await open(
+    t,
+    `${RRWEB}${tag}<script src="/umd/index.js"></script><h1>Tea</h1>`,
+    "/posts/tea",
+  );
+  await page.evaluate(`(async () => {
+    watershed.identify("ann");
+    watershed.route("/posts/:slug");
+    watershed.track("Ours");
+    watershed.captureError(new Error("caught"));
+    console.warn("line");
+    await fetch("/api/200");
+    await AnalyticsNext.AnalyticsBrowser.load({ writeKey: "k", cdnURL: "${server.http}" }).track("Theirs");
+    history.pushState(null, "", "/about");
+    watershed.track("Elsewhere");
+  })()`);
+  const names =
+    "'page_view', 'identify', 'Ours', 'Theirs', 'Elsewhere', 'error', 'console.warn', 'TTFB', 'FullSnapshot'";
+  await expect(`concat_ws(' ', event_name, ${ROUTE})`, `(event_name IN (${names}) OR http_path = '/api/200')`, [
+    ...["page_view", "identify", "Ours", "Theirs", "error", "console.warn", "TTFB"].map(
+      (name) => `${name} /posts/:slug`,
+    ),
+    ...["page_view", "Elsewhere", "fetch.request", "FullSnapshot"],
+  ]);
+  await expect("DISTINCT concat_ws(' ', service_name, service_version, resource_ns)", "true", ["web 1.4 prod"]);
+});
+
+/** Runs each step in a task of its own. @param {string[]} steps */
+const inTurn = (steps) => `(async () => {
+  const push = (url) => history.pushState(null, "", url), replace = (url) => history.replaceState(null, "", url);
+  for (const step of [${steps.map((step) => `() => { ${step} }`)}, () => watershed.track("Done")]) {
+    step();
+    await new Promise((done) => setTimeout(done, 1));
+  }
+})()`;
+const ADDRESS = "regexp_replace(http_url, '^http://[^/]+', '')";
+
+test("a view is a change of the path, also of a hash router's, and not of the query or the fragment", async (t) => {
+  const { page, expect } = await open(t, snippet());
+  await page.evaluate(
+    inTurn([
+      'replace("?q=p")',
+      'replace("?q=pr")',
+      'push("#results")',
+      'replace("/#/")',
+      'push("/old"); replace("/new")',
+      'location.hash = "/tickets/1"',
+      'replace("#/tickets/1?q=p")',
+      'push("#!/tickets/2")',
+      'push("/")',
+    ]),
+  );
+  await expect("event_name", "event_type = 'track'", ["Done"]);
+  await expect(ADDRESS, "event_type = 'page'", ["/", "/new", "/new#/tickets/1", "/new#!/tickets/2", "/"]);
+});
+
+test("data-page-params makes pages of parameters, each with its own route", async (t) => {
+  const { page, expect } = await open(t, snippet('data-page-params="view tab"'));
+  await page.evaluate(
+    inTurn(['push("?view=cart")', 'watershed.route("/cart")', 'replace("?q=p&view=cart")', 'push("?view=cart&tab=2")']),
+  );
+  await expect("event_name", "event_type = 'track'", ["Done"]);
+  await expect(`concat_ws(' ', ${ADDRESS}, ${ROUTE})`, "event_type = 'page'", [
+    "/",
+    "/?view=cart /cart",
+    "/?view=cart&tab=2",
+  ]);
+});

@@ -2,25 +2,21 @@
 //
 //   <script src="https://collect.example/snippet.js"></script>
 //
-// data-endpoint  where to send; without it, where the script came from
-// data-key       write key, sent in the body: a beacon has no headers
-// data-replay    record with window.rrweb; what is typed is masked unless the value is "unmasked"
-// data-mask      selector of the elements whose text is masked in the recording; without a value, all
-// data-keep      parameters of URLs that are no secrets, although they are named like one
-// data-off       what to do without, of: pages errors resources vitals storage
-// <meta name="traceparent">  the trace that the page belongs to
+// docs/browser.md describes the attributes of the tag, and the object watershed.
 //
 // Page views, track and identify are Segment calls to /v1/batch, the others go to /v1/snippet, /v1/vitals and /v1/replay.
 // A session is one visitor in one tab (sessionStorage). The visitor's ids, and requests that the next page has to try
-// again, are in localStorage. Only sentAt differs when a request is sent again, so its events keep their ids. Comment
+// again, are in localStorage. The records of a request that is sent again are the same, so they keep their ids. Comment
 // lines and indentation are not served, and a regular expression must not contain a quote (see src/snippet/script.rs).
-((w, d) => {
+;((w, d) => {
   const tag = d.currentScript || d.querySelector('script[src*="snippet.js"]')
   const early = w.watershed || []
   if (!tag || !Array.isArray(early)) return
   const KEY = "watershed."
   const TICK_MS = 5e3
-  const { endpoint, key: writeKey, replay, mask, keep: harmless = "", off = "" } = tag.dataset
+  const { endpoint, key: writeKey, replay, mask, keep: harmless = "", off = "", pageParams = "", console: levels } = tag.dataset
+  const { service: serviceName, release, environment } = tag.dataset
+  const service = serviceName || release || environment ? { name: serviceName, version: release, environment } : undefined
   const base = new URL(endpoint || new URL("/", tag.src), d.baseURI).href.replace(/\/$/, "")
   const traceparent = d.querySelector("meta[name=traceparent]")?.content
   const hex = (bytes) => Array.from(crypto.getRandomValues(new Uint8Array(bytes)), (b) => (b + 256).toString(16).slice(1)).join("")
@@ -30,7 +26,8 @@
   const beganHidden = isHidden()
   const on = (name, then, options) => w.addEventListener(name, then, options)
   const now = () => performance.now()
-  const warn = (...given) => console.warn("watershed:", ...given)
+  // Bound before the console is watched, so that our warnings are not reported.
+  const warn = console.warn.bind(console, "watershed:")
   const isOurs = (url) => url.startsWith(base + "/v1/")
   const { fetch } = w
 
@@ -97,6 +94,20 @@
     sync()
   }
 
+  // A page is a path, the path of a hash router, and the parameters in data-page-params. Its object gets the route that the
+  // application names, and becomes part of the page's requests when they are sent.
+  const pages = {}
+  const pageAt = (url) => {
+    const { pathname, search, hash } = new URL(url)
+    const [, path = "", query] = /^#!?(\/[^?#]*)(\?[^#]*)?/.exec(hash) || []
+    const values = pageParams.split(" ").flatMap((name) => [search, query].map((part) => new URLSearchParams(part).get(name) || ""))
+    return (pages[json([pathname, path === "/" ? "" : path, values])] ||= {})
+  }
+  const route = (pattern) => {
+    if (!pattern || typeof pattern !== "string") return warn("the pattern in route() must be a text, not", pattern)
+    pageAt(location.href).pageRoute = clean(pattern).slice(0, 200)
+  }
+
   // Records waiting to be sent, as JSON text by path, and the name of their list in the request.
   const lists = { batch: "batch", snippet: "entries", vitals: "metrics", replay: "events" }
   const open = {}
@@ -106,11 +117,11 @@
     if (value instanceof Node) return { tagName: value.tagName }
     return value?.tagName === "meta" && /[cx]srf|token/i.test(value.attributes?.name) ? { ...value, attributes: {} } : value
   }
-  // A beacon takes 64 KiB, so requests are closed at 50 000 characters.
+  // A request belongs to one page. A beacon takes 64 KiB, so requests are closed at 50 000 characters.
   const push = (path, record) => {
-    const text = json(record, plain)
-    if (open[path] && open[path].bytes + text.length > 5e4) flush(path)
-    const one = (open[path] ||= { texts: [], bytes: 0, pageUrl: location.href, sequence: session.sequence })
+    const text = json(record, plain), { pageUrl = location.href } = record, last = open[path]
+    if (last && (last.bytes + text.length > 5e4 || (last.pageUrl !== pageUrl && pageAt(last.pageUrl) !== pageAt(pageUrl)))) flush(path)
+    const one = (open[path] ||= { texts: [], bytes: 0, pageUrl, sequence: session.sequence })
     one.texts.push(text)
     one.bytes += text.length
     if (path === "replay") {
@@ -120,23 +131,32 @@
     if (isHidden()) queueMicrotask(leave)
   }
 
-  // Requests that were not answered yet: [url, body], 60 at most. The first stay: a recording needs its start.
+  // Requests that were not answered yet: [url, body, page], 60 at most. The first stay: a recording needs its start.
   let waiting = []
   const flush = (path) => {
     const { texts, pageUrl, sequence } = open[path]
     delete open[path]
     const shared = {
-      writeKey, sessionId: session.id, anonymousId, userId, pageUrl, traceparent, userAgent, timeOrigin: performance.timeOrigin
+      writeKey, sessionId: session.id, anonymousId, userId, pageUrl, traceparent, userAgent, service, timeOrigin: performance.timeOrigin
     }
     if (path === "replay") Object.assign(shared, { sequence, sessionStart: session.start })
     const body = json(shared, plain).slice(0, -1) + `,"${lists[path]}":[${texts}]}`
-    if (waiting.length < 60) waiting.push([base + "/v1/" + path, body])
+    if (waiting.length < 60) waiting.push([base + "/v1/" + path, body, pageAt(pageUrl)])
   }
+
+  // Entries of errors.js stay objects until the next flush, so that further reports of an error can add to them.
+  const held = []
+  const hold = (entry) => {
+    held.push(entry)
+    if (isHidden()) queueMicrotask(leave)
+  }
+  const { captureError, watchUncaught, watchConsole } = reporter({ attempt, clean, plain, warn, hold, source: tag.src })
 
   // The browser's timing of a request and our note of its failure come in any order, and become one record. A timing that
   // comes after the note was sent is left out.
   const timings = [], failed = []
   const flushAll = () => {
+    for (const entry of held.splice(0)) push("snippet", entry)
     for (const timing of timings.splice(0)) {
       const { name, startTime, responseStatus } = timing
       const same = failed.find(({ note, timing }) => !timing && note.name === name && startTime > note.startTime - 2
@@ -154,8 +174,8 @@
   // While the page is seen, requests are answered: what fails waits longer and longer.
   let busy, failures = 0, pause = 0
   // The time of sending lets the server correct a wrong clock.
-  const stamped = (body) => '{"sentAt":' + json(new Date()) + "," + body.slice(1)
-  const post = (url, body) => fetch(url, { method: "POST", body: stamped(body), keepalive: body.length < 6e4, credentials: "omit" })
+  const stamped = (body, page) => json({ sentAt: new Date(), ...page }).slice(0, -1) + "," + body.slice(1)
+  const post = (url, body, page) => fetch(url, { method: "POST", body: stamped(body, page), keepalive: body.length < 6e4, credentials: "omit" })
     .then((answer) => answer.status, () => 599)
   const sendAll = async () => {
     if (Date.now() < pause) return
@@ -180,10 +200,10 @@
   const leave = () => {
     tell()
     flushAll()
-    waiting = waiting.filter(([url, body]) => {
+    waiting = waiting.filter(([url, body, page]) => {
       if (failures) return true
-      if (attempt(() => navigator.sendBeacon(url, stamped(body)))) return
-      post(url, body)
+      if (attempt(() => navigator.sendBeacon(url, stamped(body, page)))) return
+      post(url, body, page)
       return true
     })
     keep()
@@ -216,7 +236,7 @@
 
   // Views of pages, also of those that an application draws itself. The ids of those that analytics.js has not reported
   // are kept by path.
-  let seen, referrer
+  let seen, seenAt, referrer
   const views = {}
   // The URL that was loaded, and the last 200 that followed it, with their times.
   const [navigation = {}] = performance.getEntriesByType("navigation")
@@ -227,10 +247,11 @@
   const page = () => ({ url: location.href, path: location.pathname, search: location.search, referrer, title: d.title })
   const view = (time) => {
     sync()
-    if (location.href === seen) return
+    if (seen && pageAt(seen) === pageAt(location.href)) return
     const isReported = referrer === undefined && performance.getEntriesByName(base + "/v1/p")[0]
     referrer = seen || d.referrer
     seen = location.href
+    seenAt = now()
     flushAll()
     if (!off.includes("pages") && !isReported) views[location.pathname] = call({ type: "page", properties: page() }, time)
   }
@@ -255,7 +276,10 @@
     if (!stores && event.userId) store(USER, event.userId)
     view(event.timestamp)
     if (!stores) Object.assign(event, { anonymousId, userId })
-    event.context = { sessionId: session.id, traceparent, ...event.context }
+    // A call that waited for analytics.js to load may be from an earlier page.
+    const { path: own = location.pathname } = event.context?.page || {}
+    const named = attempt(() => pageAt(own === location.pathname ? location.href : new URL(own, location.href)))
+    event.context = { sessionId: session.id, traceparent, service, ...named, ...event.context }
     for (const part of [event.context.page, event.type === "page" && event.properties]) {
       for (const name of ["url", "search", "referrer"]) if (typeof part?.[name] === "string") part[name] = clean(part[name])
     }
@@ -305,29 +329,6 @@
       }
     }
     on("popstate", moved)
-  }
-
-  // A page reports 100 errors, each at most 10 times. Frames of this script are left out of stacks.
-  const watchErrors = () => {
-    const counts = new Map()
-    let total = 0, hasWarned
-    const report = (name, thrown, message, stack) => attempt(() => {
-      const isObject = thrown === Object(thrown)
-      message = clean(String(thrown?.message ?? (isObject ? "object with " + keys(thrown) : thrown ?? message))).slice(0, 1e3)
-      stack = clean(String(thrown?.stack || stack).split("\n").filter((line) => !line.includes(tag.src)).join("\n")).slice(0, 8e3)
-      const count = counts.get(message + stack) || 0
-      if (count > 9 || total > 99) {
-        if (!hasWarned) warn("a page reports 100 errors, each at most 10 times; the others are left out")
-        return (hasWarned = true)
-      }
-      counts.set(message + stack, count + 1)
-      push("snippet", {
-        entryType: "error", name, errorType: String(thrown?.name || (name === "error" ? "Error" : "UnhandledRejection")).slice(0, 200),
-        message, stack, number: ++total, timestamp: Date.now(), pageUrl: location.href
-      })
-    })
-    on("error", (e) => e.message && report("error", e.error, e.message, e.filename && ` at ${e.filename}:${e.lineno}:${e.colno}`))
-    on("unhandledrejection", (e) => report("unhandledrejection", e.reason, "", ""))
   }
 
   // A timing does not show whether a request without a response failed or was aborted, and not all browsers put the
@@ -434,18 +435,21 @@
     if (!off.includes("resources")) observe("resource", (e) => isOurs(e.name) || timings.push({ ...e.toJSON(), pageUrl: urlAt(e.startTime) }))
     if (!off.includes("vitals")) watchVitals()
     if (replay != null) record()
-    setInterval(tick, TICK_MS)
-    // The page view waits for the next tick, so that analytics.js, which may know the page's name, comes first.
-    keys(open).forEach((path) => path === "batch" || flush(path))
+    // An application has a second to name the route of a new page.
+    setInterval(() => (now() - seenAt < 1e3 ? setTimeout(tick, 1e3) : tick()), TICK_MS)
+    // The page view and the vitals wait for the next tick, so that the route and analytics.js, which may know the page's
+    // name, come first.
+    if (open.replay) flush("replay")
     drain()
   }
 
   resume()
   sync()
   if (!off.includes("errors")) {
-    watchErrors()
+    watchUncaught()
     if (!off.includes("resources")) watchRequests()
   }
+  if (levels != null) watchConsole(levels || "error warn")
   on("visibilitychange", () => isHidden() && leave())
   on("pagehide", () => {
     session.inUse = false
@@ -465,7 +469,7 @@
   const api = (w.watershed = {
     get sessionId() { return session.id },
     get anonymousId() { return anonymousId },
-    traceparent, track, identify, reset,
+    traceparent, track, identify, reset, route, captureError,
     flush() {
       tell()
       return tick()

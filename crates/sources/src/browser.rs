@@ -3,6 +3,7 @@
 //! A request is a record, an array of records, or an envelope
 //! `{"sessionId":…,"pageUrl":…,"traceparent":…,"userId":…,"anonymousId":…,"userAgent":…,"timestamp":…,<list>:[record, …]}`;
 //! also several of these, one a line. Any of the shared members may be in a record instead, and wins there.
+//! So may those of `application.rs`.
 //! An envelope's `sentAt` is the time of sending by the device's clock; if that clock is wrong, its records are moved.
 
 use serde_json::value::RawValue;
@@ -12,14 +13,14 @@ use watershed_schema::{Column, EventType};
 use crate::json::{self, Loose as _, Members, Object};
 use crate::rows::{Row, Rows};
 use crate::trace_context::TraceParent;
-use crate::{Context, Fault, InvalidRequest, Transformed, clock, members};
+use crate::{Context, Fault, InvalidRequest, Transformed, application, clock, members};
 
 /// One kind of request.
 pub(crate) struct Kind {
     /// Goes to `event_source`.
     pub(crate) source: &'static str,
-    /// The event type of its records.
-    pub(crate) event_type: EventType,
+    /// The event type of a record.
+    pub(crate) event_type: fn(&Object<'_>) -> EventType,
     /// The envelope's member that holds the records.
     pub(crate) list: &'static str,
     /// Further envelope fields with a column, besides [`SHARED`].
@@ -53,7 +54,11 @@ impl Kind {
         });
         let sent_at_us = members.time("sentAt").or_absent();
         // Each record looks here: an envelope of a million members must not cost a million looks for each.
-        let members = members.only(|name| SHARED.contains(&name) || self.shared.contains(&name));
+        let members = members.only(|name| {
+            [&SHARED, self.shared, &application::MEMBERS]
+                .iter()
+                .any(|names| names.contains(&name))
+        });
         Ok((
             Envelope {
                 members,
@@ -131,7 +136,13 @@ impl<'a> Sent<'_, 'a> {
         }
     }
 
-    /// Writes the visitor's columns and the remaining fields of the envelope.
+    /// Writes the URL of the page, and its route.
+    pub(crate) fn write_page(&self, url: Option<&str>, row: &mut Row<'_, '_>) {
+        row.url(url);
+        application::write_route(self.record, &self.envelope.members, row);
+    }
+
+    /// Writes the columns of the visitor and the service, and the remaining fields of the envelope.
     pub(crate) fn write_visit(&self, row: &mut Row<'_, '_>) -> Result<(), Fault> {
         row.text(
             Column::SessionId,
@@ -146,6 +157,7 @@ impl<'a> Sent<'_, 'a> {
             Column::HttpUserAgent,
             self.either(|object| object.text("userAgent"))?,
         );
+        application::write_service(self.record, &self.envelope.members, row);
         row.json(Column::Context, self.envelope.rest.as_deref());
         Ok(())
     }
@@ -192,7 +204,7 @@ pub(crate) fn transform(
                             envelope: &envelope,
                             place,
                         };
-                        rows.add(kind.event_type, |row| write(&sent, row))
+                        rows.add((kind.event_type)(record), |row| write(&sent, row))
                     });
                 }
             }

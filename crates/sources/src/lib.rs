@@ -4,6 +4,7 @@
 //! no knowledge of shards, storage or the network. An event is identified by tenant, source and
 //! id. Ids are deterministic, so that retries are recognised.
 
+mod application;
 mod batches;
 mod browser;
 pub mod cdc;

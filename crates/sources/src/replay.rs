@@ -28,7 +28,7 @@ const _: () = assert!(
 
 const KIND: Kind = Kind {
     source: "replay",
-    event_type: EventType::Replay,
+    event_type: |_| EventType::Replay,
     list: "events",
     shared: &["sequence", "sessionStart"],
     unpack: Some(packed::unpack),
@@ -103,10 +103,11 @@ fn write(sent: &Sent<'_, '_>, counts: &mut Counts, row: &mut Row<'_, '_>) -> Res
     sent.write_time(time, row)?;
     sent.write_visit(row)?;
     sent.trace().write(row);
-    row.url(
+    sent.write_page(
         sent.either(|object| object.text("pageUrl"))?
             .or_else(|| page(number, sent.record))
             .as_deref(),
+        row,
     );
     row.text(Column::ReplayType, Some(kind));
     row.text(Column::ReplaySource, source);

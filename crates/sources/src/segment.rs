@@ -12,7 +12,7 @@ use watershed_schema::{Column, EventType};
 
 use crate::json::{self, Loose as _, Object, missing, quoted};
 use crate::rows::{Row, Rows};
-use crate::{Context, Fault, InvalidRequest, Transformed, clock};
+use crate::{Context, Fault, InvalidRequest, Transformed, application, clock};
 
 const SOURCE: &str = "segment";
 /// Largest message, bytes: Segment's own limit.
@@ -137,6 +137,8 @@ fn transform(
             call,
             sent_at,
             context: whole.raw("context"),
+            application: whole
+                .only(|name| messages.is_some() && application::MEMBERS.contains(&name)),
             is_batch: messages.is_some(),
             message_bytes_max: context.limits.segment_message_bytes_max,
         };
@@ -154,6 +156,8 @@ struct Envelope<'a> {
     call: Option<Call>,
     sent_at: Option<i64>,
     context: Option<&'a RawValue>,
+    /// The service and route of a batch, which are our extension.
+    application: Object<'a>,
     /// Whether it has messages, or is one itself.
     is_batch: bool,
     message_bytes_max: usize,
@@ -231,7 +235,7 @@ impl Envelope<'_> {
         let sent = self.write_time(original, record, row)?;
         let raw_context = record.raw("context").or(self.context);
         let about = context::About::of(raw_context, call, record);
-        about.write(row);
+        about.write(&self.application, row);
         row.json(Column::Context, raw_context);
         row.json(Column::Properties, record.raw("properties"));
         row.data(rest(record, sent));

@@ -5,7 +5,7 @@
 //! (form: `browser.rs`). `timeOrigin` is `performance.timeOrigin`, milliseconds since 1970: without it, and without a
 //! `timestamp`, an entry has the time of its arrival. What has no column, and the times that columns are differences of,
 //! stay in `data`. The script adds `method` and `failure` to a request that failed. An entry whose `entryType` is `error`
-//! is an exception (`exception.rs`).
+//! is an exception (`exception.rs`). One with `console` is a log row: `{"name":…,"level":…,"message":[argument, …]}`.
 
 mod exception;
 mod script;
@@ -21,6 +21,7 @@ use crate::browser::{self, Kind, Sent};
 use crate::json::{self, Loose as _, Object, quoted};
 use crate::rows::Row;
 use crate::system::storable;
+use crate::tail::console;
 use crate::{Context, Fault, InvalidRequest, Transformed};
 pub use script::SCRIPT;
 use timing::Timing;
@@ -30,7 +31,10 @@ pub const REQUEST_BYTES_MAX: usize = MESSAGE_BYTES_MAX;
 
 const KIND: Kind = Kind {
     source: "snippet",
-    event_type: EventType::Snippet,
+    event_type: |entry| match entry.text("entryType").or_absent().as_deref() {
+        Some("console") => EventType::Log,
+        _ => EventType::Snippet,
+    },
     list: "entries",
     shared: &["timeOrigin"],
     unpack: None,
@@ -47,13 +51,17 @@ pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, Inval
 fn write(sent: &Sent<'_, '_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     let entry = sent.record;
     let name = entry.required("name", Object::text)?;
-    if entry.text("entryType").or_absent().as_deref() == Some("error") {
-        let time = sent.either(|object| object.time("timestamp"))?;
-        write_id(sent, time, row)?;
-        row.name(&name);
-        sent.write_time(time, row)?;
-        row.data(KIND.rest(entry, &exception::KNOWN).finish());
-        return exception::write(sent, row);
+    match entry.text("entryType").or_absent().as_deref() {
+        Some("error") => {
+            write_report(sent, &name, &exception::KNOWN, row)?;
+            return exception::write(sent, row);
+        }
+        Some("console") => {
+            write_report(sent, &name, &["entryType", "name", "level", "message"], row)?;
+            console::write_line(entry, row);
+            return Ok(());
+        }
+        _ => {}
     }
     let url = Url::parse(&name).map_err(|error| {
         (
@@ -84,6 +92,27 @@ fn write(sent: &Sent<'_, '_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     timing.write(row);
     write_response(entry, row)?;
     row.data(rest(entry, page));
+    Ok(())
+}
+
+/// Writes the columns that exceptions and lines of the console have in common. `known` members stay out of `data`.
+fn write_report(
+    sent: &Sent<'_, '_>,
+    name: &str,
+    known: &[&str],
+    row: &mut Row<'_, '_>,
+) -> Result<(), Fault> {
+    let time = sent.either(|object| object.time("timestamp"))?;
+    write_id(sent, time, row)?;
+    row.name(name);
+    sent.write_time(time, row)?;
+    sent.write_visit(row)?;
+    sent.trace().write(row);
+    let page = sent.either(|object| object.text("pageUrl"))?;
+    sent.write_page(page.as_deref(), row);
+    // As for the page's requests.
+    row.text(Column::HttpReferrer, page);
+    row.data(KIND.rest(sent.record, known).finish());
     Ok(())
 }
 

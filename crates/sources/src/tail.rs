@@ -6,7 +6,7 @@
 //! Shapes: <https://developers.cloudflare.com/workers/runtime-apis/handlers/tail/#tailitems>.
 
 mod attributes;
-mod console;
+pub(crate) mod console;
 mod invocation;
 mod item;
 mod join;

@@ -19,7 +19,7 @@ pub const REQUEST_BYTES_MAX: usize = MESSAGE_BYTES_MAX;
 
 const KIND: Kind = Kind {
     source: "web_vitals",
-    event_type: EventType::Vital,
+    event_type: |_| EventType::Vital,
     list: "metrics",
     shared: &[],
     unpack: None,
@@ -54,7 +54,7 @@ fn write(sent: &Sent<'_, '_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     sent.write_visit(row)?;
     sent.trace().write(row);
     row.text(Column::SpanId, metric.id("id")?);
-    row.url(page(sent)?.as_deref());
+    sent.write_page(page(sent)?.as_deref(), row);
     row.float(Column::DurationMs, is_duration.then_some(value));
     row.text(Column::VitalName, Some(name));
     row.float(Column::VitalValue, Some(value));

@@ -1,5 +1,6 @@
-//! An uncaught error or an unhandled rejection of a page:
+//! An error or an unhandled rejection of a page:
 //! `{"entryType":"error","name":…,"errorType":…,"message":…,"stack":…}`. `name` is that of the browser's event.
+//! `handled` and `details` stay in `data`.
 
 use watershed_schema::Column;
 
@@ -15,12 +16,6 @@ pub(super) fn write(sent: &Sent<'_, '_>, row: &mut Row<'_, '_>) -> Result<(), Fa
         let text = sent.record.text(name);
         text.map(|text| text.filter(|text| !text.is_empty()))
     };
-    sent.write_visit(row)?;
-    sent.trace().write(row);
-    let page = sent.either(|object| object.text("pageUrl"))?;
-    row.url(page.as_deref());
-    // As for the page's requests.
-    row.text(Column::HttpReferrer, page);
     row.text(Column::Outcome, Some("error"));
     let kind = text("errorType")?.unwrap_or("Error".into());
     let stack = text("stack")?;

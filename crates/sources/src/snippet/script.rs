@@ -9,7 +9,14 @@ pub const SCRIPT: &str = {
     }
 };
 
-const SOURCE: &[u8] = include_bytes!("../../snippet/snippet.js");
+/// The block keeps the names of the first file out of the page's scope.
+const SOURCE: &[u8] = concat!(
+    "{\n",
+    include_str!("../../snippet/errors.js"),
+    include_str!("../../snippet/snippet.js"),
+    "}\n"
+)
+.as_bytes();
 const LENGTH: usize = copy(&mut [0; SOURCE.len()]);
 
 const fn bytes() -> [u8; LENGTH] {
@@ -30,7 +37,11 @@ const fn copy(into: &mut [u8]) -> usize {
     while from < SOURCE.len() {
         let here = SOURCE[from];
         let before = if to == 0 { b'\n' } else { into[to - 1] };
-        if quote == 0 && here == b'/' && SOURCE[from + 1] == b'/' && before == b'\n' {
+        if quote == 0
+            && here == b'/'
+            && matches!(SOURCE[from + 1], b'/' | b'*')
+            && starts_line(from)
+        {
             from = line_end(from);
             continue;
         }
@@ -43,6 +54,13 @@ const fn copy(into: &mut [u8]) -> usize {
         (from, to) = (from + 1, to + 1);
     }
     to
+}
+
+const fn starts_line(mut at: usize) -> bool {
+    while SOURCE[at - 1] == b' ' {
+        at -= 1;
+    }
+    SOURCE[at - 1] == b'\n'
 }
 
 const fn quote_after(quote: u8, here: u8) -> u8 {

@@ -41,7 +41,7 @@ pub(super) fn announced(line: &Object<'_>) -> Option<Position> {
 }
 
 /// Writes the level, the message, and the first error among the arguments.
-pub(super) fn write_line(line: &Object<'_>, row: &mut Row<'_, '_>) {
+pub(crate) fn write_line(line: &Object<'_>, row: &mut Row<'_, '_>) {
     let level = line
         .text("level")
         .or_absent()

@@ -1,6 +1,7 @@
 //! Every source, from requests to rows.
 
 mod amplification;
+mod application;
 mod browser_corpus;
 mod cdc;
 mod compatibility;

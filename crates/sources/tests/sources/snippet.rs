@@ -401,12 +401,14 @@ fn entries_that_break_a_rule_are_named() {
 
 #[test]
 fn the_script_is_small_and_whole() {
-    assert!(SCRIPT.len() < 15_360, "{} bytes", SCRIPT.len());
+    assert!(SCRIPT.len() < 19_456, "{} bytes", SCRIPT.len());
     assert!(
-        SCRIPT.starts_with("((w,d)=>{") && SCRIPT.trim_end().ends_with("})(window,document)"),
+        SCRIPT.starts_with("{const reporter=")
+            && SCRIPT.trim_end().ends_with("})(window,document)}"),
         "{SCRIPT}"
     );
     assert!(!SCRIPT.contains("//") && !SCRIPT.contains("  ") && !SCRIPT.contains("\n\n"));
+    assert!(!SCRIPT.contains("/**"), "types are not served");
     for path in [
         "/v1/",
         "batch",

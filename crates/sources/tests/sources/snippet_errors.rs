@@ -1,4 +1,4 @@
-//! Exceptions and failed requests of a page.
+//! Exceptions, lines of the console and failed requests of a page.
 
 use crate::support::rows::{hold, reject};
 
@@ -92,4 +92,29 @@ fn a_request_fails_by_its_status_or_by_the_note_of_the_script() {
             ),
         ],
     );
+}
+
+#[test]
+fn a_caught_error_keeps_its_details() {
+    let more = r#""handled":true,"details":{"componentStack":"at Cart"}"#;
+    let entry = sent(&format!(r#""entryType":"error","name":"error",{more}"#));
+    let data = format!("{{{more}}}");
+    hold(PATH, &[("captureError", entry, &[("data", Some(&data))])]);
+}
+
+#[test]
+fn a_line_of_the_console_is_a_log_row() {
+    let line = r#""entryType":"console","name":"console.warn","level":"warn","message":["%s left","3","today"]"#;
+    let expected = [
+        ("event_type", Some("log")),
+        ("event_name", Some("console.warn")),
+        ("log_level", Some("warn")),
+        ("log_level_num", Some("13")),
+        ("log_message", Some("3 left today")),
+        ("session_id", Some("s")),
+        ("http_path", Some("/cart")),
+        ("outcome", None),
+        ("data", None),
+    ];
+    hold(PATH, &[("a format", sent(line), &expected)]);
 }
