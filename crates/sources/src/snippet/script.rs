@@ -2,8 +2,8 @@
 
 /// `GET /snippet.js`: the source without comment lines and without blanks that JavaScript does not need.
 pub const SCRIPT: &str = {
-    const BYTES: [u8; LENGTH] = bytes();
-    match std::str::from_utf8(&BYTES) {
+    const BYTES: &[u8] = &bytes();
+    match std::str::from_utf8(BYTES) {
         Ok(text) => text,
         Err(_) => panic!("the script is UTF-8"),
     }
