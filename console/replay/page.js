@@ -37,10 +37,12 @@ export class RecordedPage {
   /** Text nodes of style elements that have no recorded id. @type {WeakSet<Node>} */
   #placeholders = new WeakSet();
   #document;
+  #window;
 
   /** @param {Document} frameDocument */
   constructor(frameDocument) {
     this.#document = frameDocument;
+    this.#window = /** @type {typeof window} */ (frameDocument.defaultView);
   }
 
   /** @param {Data} snapshot */
@@ -144,10 +146,21 @@ export class RecordedPage {
     let tag = tagName.toLowerCase();
     if (/(^|:)script$/.test(tag)) tag = "noscript";
     if (tag === "link" && attributes?._cssText) tag = "style";
+    if (!isSVG && tag.includes("-")) this.#define(tag);
     const { createElement, createElementNS } = Document.prototype;
     return isSVG
       ? createElementNS.call(this.#document, SVG, SVG_TAGS.get(tag) ?? tag)
       : createElement.call(this.#document, tag);
+  }
+
+  /** Pages hide custom elements until they are `:defined`. The class is empty. @param {string} tag */
+  #define(tag) {
+    const { customElements, HTMLElement } = this.#window;
+    try {
+      if (!customElements.get(tag)) customElements.define(tag, class extends HTMLElement {});
+    } catch {
+      // A reserved name, such as `font-face`, is no custom element.
+    }
   }
 
   /** @param {any} element @param {string} name @param {any} value */

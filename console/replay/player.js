@@ -5,12 +5,12 @@
 import { fill, h } from "../lib/dom.js";
 import { clock, plural } from "../lib/format.js";
 import { button, select } from "../ui/parts.js";
+import { allowedOrigins, allowOrigins, forgetOrigins, originOf, restrictTo } from "./origins.js";
 import { RecordedPage } from "./page.js";
-import { EventType, Source } from "./recording.js";
+import { CLICK, EventType, Source } from "./recording.js";
 
 /** @import { Recording, ReplayEvent } from "./recording.js" */
 
-const CLICK = 2;
 const CLICK_SHOWN_MS = 400;
 /** Longer pauses are shortened to this during playback. */
 const IDLE_MS_MAX = 5000;
@@ -22,7 +22,9 @@ const isPointer = ({ type, data }) =>
   Number.isFinite(data.x);
 
 export class Player extends HTMLElement {
-  #frame = h("iframe", { title: "Recorded page", sandbox: "allow-same-origin", src: "replay/frame.html", inert: true });
+  /** The origins that the frame may contact; any, once the viewer has chosen that for this recording. @type {string[] | undefined} */
+  #origins = allowedOrigins();
+  #frame = h("iframe", { title: "Recorded page", sandbox: "allow-same-origin", src: this.#frameUrl(), inert: true });
   #pointer = h("div", { class: "pointer", hidden: true });
   #screen = h("div", "screen", this.#frame, this.#pointer);
   #stage = h("div", "stage", this.#screen);
@@ -63,7 +65,17 @@ export class Player extends HTMLElement {
       const target = this.#frame.contentDocument;
       this.ariaBusy = "false";
       if (!target) return this.#notes.replaceChildren("The player could not be loaded. Reload the page.");
-      this.#page = new RecordedPage(target);
+      const page = new RecordedPage(target);
+      this.#page = page;
+      if (this.#origins) restrictTo(target, this.#origins);
+      if (this.#origins?.length) {
+        // A style sheet that was loaded can refer to further origins.
+        target.addEventListener("securitypolicyviolation", ({ blockedURI, effectiveDirective }) => {
+          if (/^(img|font|style)-/.test(effectiveDirective) && blockedURI.startsWith("http"))
+            page.assets.add(blockedURI);
+          this.#showNotes(page.assets);
+        });
+      }
       this.#next = 0;
       this.#notedProblems = -1;
       this.seek(this.time);
@@ -188,13 +200,30 @@ export class Player extends HTMLElement {
     this.#animation = requestAnimationFrame(tick);
   }
 
+  #frameUrl() {
+    return new URL(`replay/${this.#origins?.length === 0 ? "frame" : "frame-with-assets"}.html`, location.href).href;
+  }
+
+  /** @param {string[]} [origins] */
+  #reload(origins) {
+    this.#origins = origins;
+    this.#page = undefined;
+    this.#frame.contentWindow?.location.replace(this.#frameUrl());
+  }
+
   /** @param {Set<string>} assets */
   #showNotes(assets) {
     if (this.#notedProblems === assets.size + this.#failed.size) return;
     this.#notedProblems = assets.size + this.#failed.size;
-    const loadAssets = () =>
-      this.#frame.contentWindow?.location.replace(new URL("replay/frame-with-assets.html", location.href));
-    const blocked = this.#frame.contentWindow?.location.pathname.endsWith("/frame.html");
+    const blocked = [...assets].filter((address) => this.#origins && !this.#origins.includes(originOf(address)));
+    const load = () => {
+      allowOrigins(blocked);
+      this.#reload();
+    };
+    const forget = () => {
+      forgetOrigins();
+      this.#reload([]);
+    };
     this.#notes.replaceChildren(...this.recording.notes.map((note) => h("p", {}, note)));
     fill(
       this.#notes,
@@ -205,13 +234,20 @@ export class Player extends HTMLElement {
           {},
           `${plural(this.#failed.size, "event")} could not be applied; the page may look different from the original.`,
         ),
-      assets.size > 0 &&
+      blocked.length > 0 &&
         h(
           "details",
           {},
-          h("summary", {}, `Not in the recording: ${plural(assets.size, "file")} (images, fonts, style sheets)`),
-          blocked && button("Load them from their sites", loadAssets, { class: "small" }),
-          [...assets].slice(0, 100).map((address) => h("p", "mono clip", address)),
+          h("summary", {}, `Not in the recording: ${plural(blocked.length, "file")} (images, fonts, style sheets)`),
+          button("Load them from their sites", load, { class: "small" }),
+          blocked.slice(0, 100).map((address) => h("p", "mono clip", address)),
+        ),
+      assets.size > blocked.length &&
+        h(
+          "p",
+          "row muted",
+          `${plural(assets.size - blocked.length, "file")} from sites that you allowed`,
+          button("Stop loading them", forget, { class: "small" }),
         ),
     );
   }

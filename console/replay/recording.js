@@ -7,7 +7,7 @@ import { parseTime } from "../lib/time.js";
 /** @typedef {{ sequence?: number, json?: string, page?: number, corrected?: string }} Stored `page` is the time of its loading */
 /** @typedef {ReturnType<typeof readRecording>} Recording */
 
-export const EventType = { snapshot: 2, increment: 3, meta: 4 };
+export const EventType = { snapshot: 2, increment: 3, meta: 4, plugin: 6 };
 export const Source = {
   mutation: 0,
   mouseMove: 1,
@@ -16,9 +16,12 @@ export const Source = {
   viewport: 4,
   input: 5,
   styleRule: 8,
+  log: 11,
   styleDeclaration: 13,
   adoptedStyles: 15,
 };
+/** The `type` of a mouse action. */
+export const CLICK = 2;
 
 const UNSUPPORTED = new Map([
   [7, "audio and video"],

@@ -1,8 +1,8 @@
-/** @file Records pages with rrweb, and compares the console's player with rrweb-player. */
+/** @file Records pages with rrweb, compares the console's player with rrweb-player, and reads the timeline. */
 import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import { after, test } from "node:test";
-import { packaged, startBrowser, visit } from "./support/browser.mjs";
+import { click, packaged, press, rows, startBrowser, visit } from "./support/browser.mjs";
 import { describeFrame, PAGES } from "./support/recordings.mjs";
 import { eventually, listen, startServer } from "./support/server.mjs";
 
@@ -69,3 +69,123 @@ for (const name of Object.keys(PAGES)) {
     assert.equal(await page.locator(".notes").textContent(), "");
   });
 }
+
+/** Records a page while `act` uses it, and stores the recording. @param {string} id @param {string} html @param {() => Promise<unknown>} act */
+async function store(id, html, act = async () => {}) {
+  await other.goto(`http://${site}/empty`);
+  await other.setContent(html);
+  await other.addScriptTag({ content: packaged("rrweb/dist/rrweb.umd.min.cjs") });
+  await other.evaluate("window.events = []; void rrweb.record({ emit: (event) => events.push(event) })");
+  await act();
+  await other.evaluate("rrweb.record.addCustomEvent('end', {})");
+  const events = JSON.parse(await other.evaluate("JSON.stringify(events)"));
+  await server.json("/v1/replay", { sessionId: id, events });
+  return events.at(-1).timestamp;
+}
+
+const lines = async () =>
+  (await rows(page).allInnerTexts()).map((text) => text.replace(/\s+/g, " ").replace(/^\S+ /, "").trim());
+
+test("custom elements are defined, also in shadow roots and for adopted sheets", async () => {
+  const hide = ":not(:defined) { visibility: hidden }";
+  const end = await store("custom", `<style>${hide}</style><x-card></x-card><font-face>reserved</font-face>`, () =>
+    other.evaluate(`{
+      for (const name of ["x-card", "x-price"]) customElements.define(name, class extends HTMLElement {});
+      const card = document.body.appendChild(document.createElement("x-card")), sheet = new CSSStyleSheet();
+      card.attachShadow({ mode: "open" }).innerHTML = "<x-price>7.50</x-price>";
+      sheet.replaceSync("${hide} x-price { color: rgb(1, 2, 3) }");
+      new Promise((done) => setTimeout(done)).then(() => { card.shadowRoot.adoptedStyleSheets = [sheet] });
+    }`),
+  );
+  await visit(page, server, "session", { id: "custom", at: `${end}` });
+  const frame = page.frameLocator("iframe");
+  const styles = await frame
+    .locator("x-card, x-price")
+    .evaluateAll((all) => all.map((one) => getComputedStyle(one).visibility));
+  assert.deepEqual(styles, ["visible", "visible", "visible"]);
+  assert.equal(await frame.locator("x-price").evaluate((price) => getComputedStyle(price).color), "rgb(1, 2, 3)");
+  assert.equal(await page.locator(".notes").textContent(), "");
+});
+
+test("the origins that the viewer allowed are remembered, and no others", async () => {
+  /** @type {string[]} */
+  const requested = [];
+  const serve = () =>
+    listen(
+      createServer(({ url = "" }, response) => {
+        requested.push(url);
+        response.writeHead(404, { "cache-control": "no-store" }).end();
+      }),
+    );
+  const [allowed, unknown] = [await serve(), await serve()];
+  await store("first", `<img src="http://${allowed}/first">`);
+  // The player finds no address in `srcset`, so only the policy stops that request.
+  await store("second", `<img srcset="http://${unknown}/hidden"><img src="http://${allowed}/second">`);
+  requested.length = 0;
+  await visit(page, server, "session", { id: "first" });
+  await page.locator(".notes summary").click();
+  await press(page, "Load them from their sites");
+  await eventually(() => assert.deepEqual(requested, ["/first"]));
+
+  await visit(page, server, "session", { id: "second" });
+  await page.locator(".notes p", { hasText: `${unknown}/hidden` }).waitFor({ state: "attached" });
+  await eventually(() => assert.deepEqual(requested, ["/first", "/second"]));
+
+  await press(page, "Stop loading them");
+  await visit(page, server, "session", { id: "first" });
+  assert.match(await page.locator(".notes").innerText(), /^Not in the recording: 1 file/);
+  assert.deepEqual(requested, ["/first", "/second"]);
+});
+
+test("the timeline names what was clicked, and has the lines of the console", async () => {
+  const html = `<button id="pay"><b>Pay</b> now</button><a class="rr-mask" aria-label="Annie">Annie</a>
+    <input id="name" value="Annie"><button id="close" aria-label="Close"></button>`;
+  const timestamp = await store("clicks", html, async () => {
+    for (const target of ["b", "a", "#name", "#close"]) await other.click(target);
+    await other.evaluate(`document.querySelector("b").textContent = "<i>Paid</i>"`);
+    await other.click("#pay");
+  });
+  const data = { plugin: "rrweb/console@1", payload: { level: "warn", payload: ['"Stock is low:"', "3"] } };
+  await server.json("/v1/replay", { sessionId: "clicks", events: [{ type: 6, timestamp: timestamp + 1, data }] });
+  const line = { event_type: "log", event_name: "console.error", log_level: "error", log_message: "No card" };
+  await server.send([{ ...line, session_id: "clicks", timestamp: new Date(timestamp + 2) }]);
+  await visit(page, server, "session", { id: "clicks" });
+  assert.deepEqual(await lines(), [
+    "click button “Pay now”",
+    "click link “*****”",
+    "click input#name",
+    "click button “Close”",
+    "click button “<i>Paid</i> now”",
+    "warn Stock is low: 3",
+    "error No card",
+  ]);
+  await click(rows(page).filter({ hasText: "Paid" }));
+  assert.equal(await page.frameLocator("iframe").locator("b").innerText(), "<i>Paid</i>");
+  assert.equal(await page.getByRole("button", { name: "Details" }).count(), 0);
+});
+
+test("the timeline lists a request once when the browser and a span report it", async () => {
+  const start = Date.now() - 300_000;
+  /** @param {string} event_type @param {string} http_path @param {number} offset @param {number} http_status */
+  const report = (event_type, http_path, offset, http_status = 200) => ({
+    ...{ event_type, http_path, http_status, session_id: "requests", timestamp: new Date(start + offset) },
+    ...(event_type === "trace"
+      ? { event_name: "GET", http_method: "GET", trace_id: `t${offset}` }
+      : { event_name: "fetch.request" }),
+  });
+  await server.send([
+    ...[report("snippet", "/cart", 0), report("trace", "/cart", 20), report("snippet", "/cart", 1000)],
+    ...[report("snippet", "/gone", 2000, 404), report("trace", "/gone", 2020, 404)],
+    ...[report("snippet", "/late", 3000), report("trace", "/late", 200_000)],
+  ]);
+  await visit(page, server, "session", { id: "requests" });
+  assert.deepEqual(await lines(), [
+    "span GET /cart 200",
+    "browser /cart fetch 200",
+    "browser /gone fetch 404",
+    "browser /late fetch 200",
+    "span GET /late 200",
+  ]);
+  await click(rows(page).filter({ hasText: "/gone" }));
+  assert.match(`${await page.locator(".timeline footer a").getAttribute("href")}`, /id=t2020/);
+});

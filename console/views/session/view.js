@@ -9,8 +9,10 @@ import { deviceOf, summarizeSessions } from "../../lib/sessions.js";
 import { lines } from "../../lib/stream.js";
 import { parseTime } from "../../lib/time.js";
 import { link, param, setParams, watch } from "../../lib/url.js";
+import { momentsOf } from "../../replay/moments.js";
 import { Player } from "../../replay/player.js";
 import { readRecording, splitTabs } from "../../replay/recording.js";
+import { joinRequests } from "../../replay/requests.js";
 import { detailsPanel, tabs } from "../../ui/controls.js";
 import { VirtualList } from "../../ui/list.js";
 import { button, empty, heading, linkButton, muted } from "../../ui/parts.js";
@@ -33,13 +35,15 @@ export default function sessionView(page, signal) {
       const [all, [summary], replay] = await Promise.all([
         lookup("sessions", id, TIMELINE_COLUMNS, loading),
         summarizeSessions([id], loading),
-        loadReplay(id, loading).catch((error) => ({ content: errorBox(error) })),
+        loadReplay(id, loading).catch((error) => /** @type {Replay} */ ({ content: errorBox(error) })),
       ]);
       if (all.length === 0 || !summary) return empty("Session not found", `No event has the session id ${id}.`);
       for (const event of all) event.time = parseTime(event.timestamp);
       all.sort((a, b) => a.time - b.time);
       const person = summary.person_id && (await namePersons([summary.person_id], loading))(summary.person_id);
-      const events = all.filter((event) => event.event_type !== "replay");
+      const events = momentsOf(replay.player?.recording.events ?? [])
+        .concat(joinRequests(all.filter((event) => event.event_type !== "replay")))
+        .sort((a, b) => a.time - b.time);
       return [
         h(
           "header",
@@ -92,18 +96,31 @@ async function loadReplay(id, signal) {
 /** @param {string} reason */
 const cannotPlay = (reason) => empty("This replay cannot be played", reason);
 
+/** Clicks and the lines of rrweb's console plugin are part of the recording, and have no details. @param {Row} event */
+const isStored = (event) => event._seq !== undefined;
+
+/** @param {Row} event @param {number} start */
+function rowOf(event, start) {
+  const row = timelineRow(event, clock(event.time - start));
+  if (event.event_type === "snippet") row.querySelector(".type .badge")?.replaceChildren("browser");
+  return row;
+}
+
 /** @param {Row[]} events by time @param {Replay} replay @param {AbortSignal} signal */
 function timeline(events, { player, hasTabs }, signal) {
   const start = player?.recording.start ?? events[0]?.time;
   const errors = events.filter(isFailure);
-  const userEvents = events.filter(({ event_type }) => event_type === "track" || event_type === "page");
+  const userEvents = events.filter(({ event_type }) => ["track", "page", "click"].includes(event_type));
   const actions = h("footer", "row");
   /** @type {VirtualList<Row>} */
   const list = new VirtualList({
     label: "Timeline",
-    render: (event) => timelineRow(event, clock(event.time - start)),
+    render: (event) => rowOf(event, start),
     open(event) {
-      setParams({ at: Math.ceil(event.time), event: param("event") && refOf(event) }, { replace: true });
+      setParams(
+        { at: Math.ceil(event.time), event: param("event") && isStored(event) ? refOf(event) : "" },
+        { replace: true },
+      );
       player?.seek(Math.ceil(event.time));
       select(event);
     },
@@ -120,7 +137,7 @@ function timeline(events, { player, hasTabs }, signal) {
       ...(event
         ? [
             h("span", "clip grow", describe(event)[0]),
-            button("Details", () => setParams({ event: refOf(event) }), { class: "small" }),
+            isStored(event) ? button("Details", () => setParams({ event: refOf(event) }), { class: "small" }) : "",
             traceLink(event),
           ]
         : []),
