@@ -12,7 +12,7 @@ use std::process::Command;
 
 use anyhow::Context as _;
 
-use unpacked::{ALERTMANAGER, JAEGER, NGINX, PROMETHEUS, SEAWEEDFS};
+use unpacked::{ALERTMANAGER, JAEGER, NGINX, PROMETHEUS, SEAWEEDFS, VALKEY};
 
 const NEXTEST: &str = "cargo-nextest@0.9.143";
 const UV: &str = "uv==0.13.15";
@@ -38,7 +38,7 @@ pub(crate) fn task(root: &Path, flags: impl Iterator<Item = String>) -> anyhow::
 pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
     let folder = target(root).join("foreign");
     // `test` finds and reports the programs that remain missing.
-    let long = [NGINX, JAEGER].into_iter().filter(|_| all);
+    let long = [NGINX, JAEGER, VALKEY].into_iter().filter(|_| all);
     let servers = [PROMETHEUS, ALERTMANAGER].into_iter().chain(long);
     let results = servers.map(|server| server.install(root));
     let kubernetes = all.then(|| kubernetes::install(root));
@@ -60,9 +60,11 @@ pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
         )?;
         let azurite = root.join("tests/foreign/azurite/package.json");
         node(&azurite, &folder.join("azurite"))?;
-        let shop = root.join("examples/shop");
-        environment(&shop.join("requirements.txt"), &folder.join("shop-python"))?;
-        node(&shop.join("package.json"), &folder.join("shop"))?;
+        for (name, example) in [("shop", "examples/shop"), ("desk", "examples/shop/desk")] {
+            let (example, python) = (root.join(example), folder.join(format!("{name}-python")));
+            environment(&example.join("requirements.txt"), &python)?;
+            node(&example.join("package.json"), &folder.join(name))?;
+        }
     }
     environment(
         &root.join("tests/foreign/requirements-readers.txt"),

@@ -35,14 +35,20 @@ async function startDatabase() {
   return { url: `postgresql://postgres@${host}:${port}/postgres`, stop: () => stop("SIGQUIT") };
 }
 
+/** Copies a folder of `examples`, and links the packages that were installed under its name. @param {string} example */
+function copy(example) {
+  const cwd = temporaryFolder();
+  const filter = (/** @type {string} */ path) => !["node_modules", "venv"].includes(basename(path));
+  cpSync(join(ROOT, "examples", example), cwd, { recursive: true, filter });
+  const installed = join(TARGET, "foreign", basename(example));
+  symlinkSync(join(installed, "node_modules"), join(cwd, "node_modules"));
+  return { cwd, PATH: `${installed}-python/bin:${process.env.PATH}` };
+}
+
 /** @param {{ http: string }} server */
 export async function startShop(server) {
   const database = await startDatabase();
-  const cwd = temporaryFolder();
-  const filter = (/** @type {string} */ path) => !["node_modules", "venv"].includes(basename(path));
-  cpSync(join(ROOT, "examples/shop"), cwd, { recursive: true, filter });
-  symlinkSync(join(TARGET, "foreign/shop/node_modules"), join(cwd, "node_modules"));
-  const PATH = `${join(TARGET, "foreign/shop-python/bin")}:${process.env.PATH}`;
+  const { cwd, PATH } = copy("shop");
   const env = { PATH, TELEMETRY_URL: server.http, DATABASE_URL: database.url };
   await run(join(POSTGRESQL, "psql"), ["--no-psqlrc", "-v", "ON_ERROR_STOP=1", "-f", "schema.sql", database.url], {
     cwd,
@@ -54,4 +60,16 @@ export async function startShop(server) {
       run(process.execPath, ["drive.mjs", ...words], { cwd, env: { ...env, SHOP_URL: services.match[1] } }),
     stop: () => services.stop().then(database.stop),
   };
+}
+
+/**
+ * The support desk. Its services export in batches, so the last spans arrive up to five seconds after `drive` has ended.
+ * @param {{ http: string }} server @param {Record<string, string>} settings further variables of the services
+ */
+export async function startDesk(server, settings = {}) {
+  const { cwd, PATH } = copy("shop/desk");
+  const env = { PATH: `${join(TARGET, "foreign/valkey/bin")}:${PATH}`, TELEMETRY_URL: server.http, ...settings };
+  await run("npm", ["run", "build", "--no-update-notifier", "--logs-max=0"], { cwd, env });
+  const { match, stop } = await start("bash", ["run.sh"], /^DESK_URL=(.+)/, { cwd, env });
+  return { drive: () => run(process.execPath, ["drive.mjs"], { cwd, env: { ...env, DESK_URL: match[1] } }), stop };
 }

@@ -46,6 +46,12 @@ pub(crate) const JAEGER: Unpacked = Unpacked {
     source: Source::CondaForge("jaeger-query=1.31.0"),
     program: "bin/jaeger-query",
 };
+/// The queue of the shop's support desk.
+pub(crate) const VALKEY: Unpacked = Unpacked {
+    name: "valkey",
+    source: Source::CondaForge("valkey-server=9.1.0"),
+    program: "bin/valkey-server",
+};
 pub(crate) const SEAWEEDFS: Unpacked = Unpacked {
     name: "seaweedfs",
     source: Source::CondaForge("seaweedfs=4.18"),
