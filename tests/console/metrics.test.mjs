@@ -123,12 +123,16 @@ test("each kind has its default and its other measures, with the unit", async ()
   await shows({ Average: "150 ms" });
   await press(page, "Rate");
   await shows({ Rate: "1.667/s" });
+  await press(page, "Sum per minute");
+  await shows({ "Sum per minute": "15 s/min" });
   await open("shop_payload_bytes");
   await shows({ p50: "1.414 KiB", p95: "1.932 KiB", p99: "1.986 KiB" });
   await press(page, "Average");
   await shows({ Average: "1.5 KiB" });
   await press(page, "Rate");
   await shows({ Rate: "1/s" });
+  await press(page, "Sum per minute");
+  await shows({ "Sum per minute": "90 KiB/min" });
   await open("shop_pause_milliseconds");
   await shows({ 0.5: "4 ms", 0.99: "9 ms" });
   await press(page, "Average");

@@ -84,7 +84,7 @@ function panelOf(metric, range) {
   const choice = currentChoice();
   const measure = measureOf(metric, choice);
   const hasExemplars = metric.kind === "histogram" || metric.kind === "counter";
-  const sharesAxis = metric.kind === "histogram" && measure !== "rate";
+  const sharesAxis = metric.kind === "histogram" && measure !== "rate" && measure !== "sum";
   const label = metric.kind === "gauge" && measure === "each" ? "Level" : measuresOf(metric)[measure];
   return {
     label,
@@ -107,8 +107,8 @@ async function draw(chart, panel, signal) {
     ...infos.map((text) => h("p", "alert muted", text)),
   ];
   if (data.series.length === 0) {
-    const hint =
-      "Remove a filter or choose a longer time range. A rate needs two points of a series, and a percentile needs new measurements.";
+    const isFiltered = panel.queries.some((query) => /[=~]\s*["'`]/.test(query));
+    const hint = `${isFiltered ? "Remove a filter or choose" : "Choose"} a longer time range. A rate needs two points of a series, and a percentile needs new measurements.`;
     return [...notes, empty("No values", hint)];
   }
   chart.setData({ ...data, fitsValues: panel.fitsValues });

@@ -14,13 +14,13 @@ const FILTER = /^([a-zA-Z_]\w*|"(?:[^"\\]|\\.)*")(=~|!~|!=|=)("(?:[^"\\]|\\.)*")
 const KEYWORDS =
   /^(inf|nan|and|or|unless|atan2|by|without|on|ignoring|group_left|group_right|bool|offset|start|end|sum|avg|min|max|count|group|stddev|stdvar|topk|bottomk|count_values|quantile|limitk|limit_ratio)$/i;
 
-const HISTOGRAM = { percentiles: "p50, p95, p99", p50: "p50", p95: "p95", p99: "p99", avg: "Average", rate: "Rate" };
+const OF_OBSERVATIONS = { avg: "Average", rate: "Rate", sum: "Sum per minute" };
 /** @type {Record<Metric["kind"], Record<string, string>>} */
 const MEASURES = {
   counter: { rate: "Rate", each: "Rate of each series", total: "Total since start" },
   gauge: { each: "Each series", sum: "Sum", avg: "Average", max: "Maximum", min: "Minimum" },
-  histogram: HISTOGRAM,
-  summary: { each: "Quantiles", avg: "Average", rate: "Rate" },
+  histogram: { percentiles: "p50, p95, p99", p50: "p50", p95: "p95", p99: "p99", ...OF_OBSERVATIONS },
+  summary: { each: "Quantiles", ...OF_OBSERVATIONS },
 };
 
 /** The strings of JSON are strings of PromQL. @param {string} text */
@@ -121,6 +121,8 @@ export function queriesOf(metric, choice, step) {
     return only(measure === "each" ? level : combine(level, measure));
   }
   if (measure === "rate") return only(isNative ? `histogram_count(${combine(rate())})` : combine(rate("_count")), "/s");
+  if (measure === "sum")
+    return only(`60 * ${isNative ? `histogram_sum(${combine(rate())})` : combine(rate("_sum"))}`, `${unit}/min`);
   if (measure === "avg")
     return only(
       isNative ? `histogram_avg(${combine(rate())})` : `${combine(rate("_sum"))} / ${combine(rate("_count"))}`,
