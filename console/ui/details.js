@@ -7,6 +7,7 @@ import { currentRange, parseTime, rangeParams, rangeSql } from "../lib/time.js";
 import { currentView, link, setParams } from "../lib/url.js";
 import { colored } from "./ansi.js";
 import { statusBadge, typeBadge } from "./badges.js";
+import { eventConversation } from "./conversation.js";
 import { copyButton } from "./copy.js";
 import { fieldSections } from "./fields.js";
 import { closeButton, empty, heading, linkButton, muted } from "./parts.js";
@@ -35,6 +36,7 @@ export async function details(ref, signal) {
     (event.error_type || event.error_stack) && "error_fingerprint",
   ].filter(Boolean);
   const [computed] = wanted.length > 0 ? await sql(`SELECT ${wanted} FROM events WHERE ${where}`, signal) : [];
+  const conversation = await eventConversation(event, signal);
   const exception = exceptionOf(event);
   return [
     resizer(),
@@ -53,6 +55,7 @@ export async function details(ref, signal) {
       h("h2", {}, event.log_message ? colored(event.log_message.slice(0, 300)) : titleOf(event)),
       exception && h("p", "alert bad", exception.slice(0, TEXT_CHARS_MAX)),
       h("div", "row", links({ ...event, ...computed }, ref)),
+      conversation,
       event.error_stack &&
         h(
           "section",

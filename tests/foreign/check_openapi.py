@@ -146,7 +146,7 @@ def send_other_forms():
     succeed("runPanels", body={"panels": [{"query": query} for query in queries]})
     rules = [{"alert": "Infinite", "expr": "load / 0"}]
     assert succeed("testRules", body={"groups": [{"name": "g", "rules": rules}]}).json()["rules"][0]["alerts"]
-    for name in ["services", "runtime", "web-vitals", "product", "watershed"]:
+    for name in ["services", "runtime", "web-vitals", "product", "models", "watershed"]:
         succeed("getDashboard", path={"name": name})
     assert succeed("getLake").json()["snapshots"]
     succeed("searchEvents", query={"after": f"{2**63 - 1}_0_0"})

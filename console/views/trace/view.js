@@ -1,4 +1,4 @@
-/** @file One trace as a waterfall or a flame graph; without an id, the list of recent traces. */
+/** @file One trace as a waterfall, a flame graph or a conversation; without an id, the list of recent traces. */
 import { flameLane, overview, ruler, spanAt, waterfallLegend, waterfallRow } from "../../charts/waterfall.js";
 import { h } from "../../lib/dom.js";
 import { refOf } from "../../lib/event.js";
@@ -6,6 +6,7 @@ import { count, dateTime, duration, percent, plural } from "../../lib/format.js"
 import { expanded, lanesOf, loadTrace } from "../../lib/trace.js";
 import { link, linkWith, param, setParams, watch } from "../../lib/url.js";
 import { detailsPanel, tabs, toggleButton } from "../../ui/controls.js";
+import { hasModelCalls, traceConversation } from "../../ui/conversation.js";
 import { VirtualList } from "../../ui/list.js";
 import { button, card, empty, linkButton, muted, stats, swatch, toolbar } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
@@ -22,11 +23,11 @@ export default function traceView(page, signal) {
   const content = page.appendChild(region("stack grow trace"));
   return () =>
     content.load([], async (loading) => {
-      const trace = await loadTrace(id, loading);
+      const [trace, hasCalls] = await Promise.all([loadTrace(id, loading), hasModelCalls(id, loading)]);
       const linked = param("span") && trace.spans.find(({ event }) => event.span_id === param("span"));
       if (linked) setParams({ span: "", event: refOf(linked.event) }, { replace: true });
       return trace.nodes.length > 0
-        ? render(trace, loading)
+        ? render(trace, hasCalls, loading)
         : empty("Trace not found", `No event has the trace id ${id}.`);
     });
 }
@@ -55,8 +56,8 @@ function openNext(matches) {
   open(matches[selected ? (matches.indexOf(selected) + 1) % matches.length : 0]);
 }
 
-/** @param {Trace} trace @param {AbortSignal} signal */
-function render(trace, signal) {
+/** @param {Trace} trace @param {boolean} hasCalls to a model @param {AbortSignal} signal */
+function render(trace, hasCalls, signal) {
   const { nodes, spans, root, startedAt, services, missingParents } = trace;
   const errors = nodes.filter((node) => node.failed);
   const ownTime = services.reduce((sum, service) => sum + service.own_ms, 0);
@@ -94,7 +95,14 @@ function render(trace, signal) {
   const rows = waterfall(trace, signal);
   /** @type {VirtualList<TraceNode[]> | undefined} */
   let lanes;
+  const calls = region("card grow calls");
   watch(["mode", "zoom", "critical"], signal, () => {
+    picture.hidden = hasCalls && param("mode") === "conversation";
+    calls.hidden = !picture.hidden;
+    if (picture.hidden)
+      calls.load([], async (loading) =>
+        h("div", { class: "scroll", tabindex: 0 }, await traceConversation(param("id"), loading)),
+      );
     const isFlame = param("mode") === "flame";
     if (isFlame) lanes ??= flameGraph(trace);
     const list = isFlame && lanes ? lanes : rows;
@@ -117,7 +125,11 @@ function render(trace, signal) {
     toolbar(
       titleOf(root.event),
       h("span", "mono muted clip grow", param("id")),
-      tabs("mode", { "": "Waterfall", flame: "Flame graph" }, signal),
+      tabs(
+        "mode",
+        { "": "Waterfall", flame: "Flame graph", ...(hasCalls && { conversation: "Conversation" }) },
+        signal,
+      ),
       toggleButton("critical", "Critical path", signal),
     ),
     card(
@@ -141,7 +153,7 @@ function render(trace, signal) {
       skewed.length > 0 && skewNote(skewed),
       h("div", "pad", map),
     ),
-    h("div", "split", picture, detailsPanel(signal)),
+    h("div", "split", picture, calls, detailsPanel(signal)),
   ];
 }
 

@@ -14,7 +14,7 @@ pub struct ReadyMade {
 }
 
 /// All of them, in the order in which they are listed.
-pub const READY_MADE: [ReadyMade; 5] = [
+pub const READY_MADE: [ReadyMade; 6] = [
     ReadyMade {
         name: "services",
         event_types: &["trace"],
@@ -40,6 +40,12 @@ pub const READY_MADE: [ReadyMade; 5] = [
         event_types: &["track", "page"],
         metrics: &[],
         file: include_str!("../dashboards/product.yml"),
+    },
+    ReadyMade {
+        name: "models",
+        event_types: &[],
+        metrics: &["gen_ai_"],
+        file: include_str!("../dashboards/models.yml"),
     },
     ReadyMade {
         name: "watershed",
