@@ -59,7 +59,8 @@ addEventListener("click", (event) => {
   const anchor = /** @type {Element} */ (event.target).closest("a[href]:not([download])");
   if (!anchor || event.ctrlKey || event.metaKey || event.shiftKey) return;
   event.preventDefault();
-  navigate(anchor.getAttribute("href") ?? "");
+  if (anchor.id === "skip") page.focus();
+  else navigate(anchor.getAttribute("href") ?? "");
 });
 
 addEventListener(
@@ -72,7 +73,10 @@ addEventListener(
       event.preventDefault();
       find("input, textarea")?.focus();
     }
-    if (event.key === "j" || event.key === "k") find("ws-list")?.focus();
+    if (event.key === "j" || event.key === "k") {
+      if (find("ws-list") && !find("tr:focus-within")) find("ws-list")?.focus();
+      else import("./ui/row-keys.js").then((keys) => keys.move(page, event.key === "j" ? 1 : -1));
+    }
     if (event.key === "Escape") find("[data-close]")?.click();
   },
   { capture: true },

@@ -4,6 +4,7 @@ import { h } from "../lib/dom.js";
 import { asText, flatten, parsePayload, SUMMARY_COLUMNS } from "../lib/event.js";
 import { param, setParams, watch } from "../lib/url.js";
 import { toggleButton } from "./controls.js";
+import { valueLabel } from "./names.js";
 import { swatch } from "./parts.js";
 import { titleOf } from "./title.js";
 
@@ -58,7 +59,7 @@ export function lineOf(event) {
 /** @param {Row} line @param {string} field */
 export function chosenValue(line, field) {
   const value = line.chosen.get(field);
-  return field === "service_name" && value ? swatch(value) : value;
+  return field === "service_name" && value ? swatch(value) : valueLabel(field, value);
 }
 
 /** @param {HTMLElement} list gets the class `wraps` while long lines wrap @param {AbortSignal} signal */

@@ -8,6 +8,7 @@ import { currentView, link, navigate, param, setParams } from "../lib/url.js";
 import { withoutColors } from "./ansi.js";
 import { chooseFields, chosenFields } from "./columns.js";
 import { copyButton } from "./copy.js";
+import { fieldLabel, valueLabel } from "./names.js";
 import { button, linkButton, muted } from "./parts.js";
 
 /** @import { Row } from "../lib/api.js" */
@@ -67,7 +68,7 @@ export function fieldSections(event) {
     const prefix = pattern?.exec(name)?.[1] ?? "";
     const label = folded && prefix === name ? name : name.slice(prefix.length);
     entries[title] ??= [];
-    entries[title].push(field(label, asText(value), name));
+    entries[title].push(field(fieldLabel(label), asText(value), name));
   }
   const sections = SECTIONS.filter(({ title }) => entries[title]?.length > 0).map(({ title, folded }) => {
     const summary = h("summary", {}, title, muted(` ${entries[title].length}`));
@@ -90,13 +91,17 @@ export function fieldSections(event) {
 function field(label, value, name) {
   const omitted = value.length > VALUE_CHARS_MAX && muted(` … ${value.length - VALUE_CHARS_MAX} more characters`);
   const text = value.slice(0, VALUE_CHARS_MAX);
+  const shown = valueLabel(name ?? "", text);
   // A name breaks after a dot or an underscore rather than inside a word.
   const words = label.split(/(?<=[._])/).flatMap((word) => [word, h("wbr")]);
   return h(
     "div",
-    { class: value.length > 80 ? "field long" : "field", "data-text": `${name ?? label} ${text}` },
+    {
+      class: value.length > 80 ? "field long" : "field",
+      "data-text": `${label} ${name ?? ""} ${shown} ${shown === text ? "" : text}`,
+    },
     h("span", { class: "muted", title: name }, words),
-    h("span", "mono", withoutColors(text), omitted),
+    h("span", "mono", withoutColors(shown), omitted),
     h(
       "span",
       "actions",

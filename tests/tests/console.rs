@@ -45,6 +45,11 @@ fn logic() {
 }
 
 #[test]
+fn models() {
+    run("models");
+}
+
+#[test]
 fn rows() {
     run("rows");
 }
@@ -110,6 +115,11 @@ mod long {
     #[test]
     fn keep() {
         run("keep");
+    }
+
+    #[test]
+    fn logs() {
+        run("logs");
     }
 
     #[test]

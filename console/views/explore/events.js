@@ -9,7 +9,8 @@ import { colored } from "../../ui/ansi.js";
 import { statusBadge, typeBadge } from "../../ui/badges.js";
 import { chosenFields, chosenValue, lineOf, selectList } from "../../ui/columns.js";
 import { VirtualList } from "../../ui/list.js";
-import { empty, heading, linkButton } from "../../ui/parts.js";
+import { nothing } from "../../ui/nothing.js";
+import { heading, linkButton } from "../../ui/parts.js";
 import { conditionSql, currentKind, KINDS } from "./kinds.js";
 
 /** @import { Row } from "../../lib/api.js" */
@@ -52,7 +53,7 @@ export async function eventList(signal, onArrival) {
   }
 
   if (page.length === 0 && !tail) {
-    const note = empty("No events match", "Remove a filter or choose a longer time range.");
+    const note = await nothing(currentKind().where ? "such events" : "events", currentKind().where ?? "true", signal);
     if (currentKind() !== KINDS[""])
       note.append(h("a", { href: linkWith({ show: "" }) }, "Search all kinds of events"));
     return note;

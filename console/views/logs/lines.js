@@ -6,6 +6,7 @@ import { allOf, searchSql } from "../../lib/search.js";
 import { currentRange, DAY, rangeSql } from "../../lib/time.js";
 import { linkWith, param, watch } from "../../lib/url.js";
 import { lineOf, selectList } from "../../ui/columns.js";
+import { nothing } from "../../ui/nothing.js";
 import { button, empty, heading, linkButton, muted } from "../../ui/parts.js";
 import { LINES_MAX, lineTable } from "./table.js";
 
@@ -13,7 +14,7 @@ import { LINES_MAX, lineTable } from "./table.js";
 
 const PAGE_LINES = 200;
 const AROUND_LINES = 100;
-const IS_LOG = "(event_type = 'log' OR log_message IS NOT NULL)";
+export const IS_LOG = "(event_type = 'log' OR log_message IS NOT NULL)";
 /** The columns that identify the process that wrote a line. */
 const SOURCE = ["service_name", "service_instance", "host_name", "k8s_pod"];
 
@@ -44,17 +45,20 @@ export const linesPanel = () => ({
   display: "events",
 });
 
-/** @param {AbortSignal} signal */
-export async function newest(signal) {
-  const condition = `${IS_LOG} AND ${searchSql(param("q"))}`;
+/** The condition of the lines that match the search. */
+export const linesSql = () => `${IS_LOG} AND ${searchSql(param("q"))}`;
+
+/** @param {AbortSignal} signal @param {() => void} onArrival */
+export async function newest(signal, onArrival) {
+  const condition = linesSql();
   const list = lineTable();
   // Subscribing before the query leaves no gap between the two.
   const tail = param("live")
-    ? await (await import("../explore/tail.js")).liveTail(list, condition, signal, () => {})
+    ? await (await import("../explore/tail.js")).liveTail(list, condition, signal, onArrival)
     : undefined;
   const where = `${rangeSql(currentRange())} AND ${condition}`;
   const lines = await read(where, "DESC", PAGE_LINES, signal);
-  if (lines.length === 0 && !tail) return empty("No log lines match", "Remove a filter or choose a longer time range.");
+  if (lines.length === 0 && !tail) return nothing("log lines", IS_LOG, signal);
   fill(list, lines, signal);
   tail?.start();
   const older = button("Load older lines", () => loadOlder().catch((error) => older.replaceWith(errorBox(error))));

@@ -1,11 +1,12 @@
 /** @file The table of log lines. */
-import { h } from "../../lib/dom.js";
+import { h, place } from "../../lib/dom.js";
 import { exceptionOf, refOf } from "../../lib/event.js";
 import { timestamp } from "../../lib/format.js";
 import { parseTime } from "../../lib/time.js";
 import { link, linkWith, param, setParams } from "../../lib/url.js";
 import { colored } from "../../ui/ansi.js";
 import { chosenFields, chosenValue } from "../../ui/columns.js";
+import { fieldLabel } from "../../ui/names.js";
 import { levelLabel } from "../../ui/parts.js";
 
 /** @import { Row } from "../../lib/api.js" */
@@ -16,7 +17,7 @@ export const LINES_MAX = 2000;
 export function lineTable() {
   const chosen = chosenFields();
   const body = h("tbody");
-  const titles = ["Time", "Level", ...chosen, "Message", "Context"].map((title) => h("th", {}, title));
+  const titles = ["Time", "Level", ...chosen.map(fieldLabel), "Message", "Context"].map((title) => h("th", {}, title));
   const table = h("table", {}, h("thead", {}, h("tr", {}, titles)), body);
   /** @type {WeakMap<Row, HTMLElement>} */
   const rows = new WeakMap();
@@ -26,7 +27,10 @@ export function lineTable() {
     show(lines) {
       list.items = lines.slice(0, LINES_MAX);
       for (const line of list.items) if (!rows.has(line)) rows.set(line, row(line, chosen));
-      body.replaceChildren(...list.items.flatMap((line) => rows.get(line) ?? []));
+      place(
+        body,
+        list.items.map((line) => rows.get(line)),
+      );
     },
   });
   return list;

@@ -1,0 +1,39 @@
+/** @file The number of log lines over time, by level. */
+import { columnsOf } from "../../charts/time/columns.js";
+import { sql } from "../../lib/api.js";
+import { BLUE, GREY, RED } from "../../lib/format.js";
+import { bucketSql, rangeSql } from "../../lib/time.js";
+import { linesPanel, linesSql } from "./lines.js";
+
+/** From the bottom of a bar. Lines with another level or none are `other`. */
+const COLORS = {
+  fatal: "#a52a5a",
+  error: RED,
+  warn: "#e9a93c",
+  info: BLUE,
+  debug: "#35b8a4",
+  trace: "#a488ee",
+  other: GREY,
+};
+
+/** @param {import("../../lib/time.js").Range} range @param {number} step @param {AbortSignal} signal */
+export async function byLevel(range, step, signal) {
+  const known = Object.keys(COLORS).map((level) => `'${level}'`);
+  const rows = await sql(
+    `SELECT ${bucketSql(step)} AS start, CASE WHEN log_level IN (${known}) THEN log_level ELSE 'other' END AS level,
+    count(*) AS lines FROM events WHERE ${rangeSql(range)} AND ${linesSql()} GROUP BY 1, 2`,
+    signal,
+  );
+  const all = Object.entries(COLORS).map(([name, color]) => ({
+    name,
+    color,
+    points: new Map(rows.filter(({ level }) => level === name).map(({ start, lines }) => [start, lines])),
+  }));
+  const found = all.filter(({ points }) => points.size > 0);
+  return { ...columnsOf(found, step), label: "Log lines over time", kind: /** @type {const} */ ("stacked") };
+}
+
+export function volumePanel() {
+  const { title, query } = linesPanel();
+  return { title, query: { ...query, by: ["log_level"] }, display: "bars" };
+}
