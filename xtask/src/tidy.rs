@@ -82,6 +82,13 @@ const LAYERS: &[Layer] = &[
         &["datafusion", "object_store", "parquet", "tonic"],
     ),
     layer(
+        "reports",
+        &[
+            "schema", "memory", "query", "grouping", "sources", "traces", "panels", "alerts",
+        ],
+        &["datafusion"],
+    ),
+    layer(
         "actors",
         &[
             "supervision",
@@ -148,7 +155,7 @@ const LAYERS: &[Layer] = &[
             "streams",
             "access",
             "backup",
-            "grouping",
+            "reports",
             "traces",
             "promql",
             "series",
@@ -194,6 +201,7 @@ const LAYERS: &[Layer] = &[
     layer(
         "cli",
         &[
+            "reports",
             "memory",
             "schema",
             "sources",
@@ -243,7 +251,12 @@ const OWNED: &[&str] = &[
 ];
 
 /// Dependencies that only tests may have: (crate, dependency).
-const FOR_TESTS: &[(&str, &str)] = &[("cluster", "hot"), ("lake", "sample"), ("lake", "sources")];
+const FOR_TESTS: &[(&str, &str)] = &[
+    ("query", "reports"),
+    ("cluster", "hot"),
+    ("lake", "sample"),
+    ("lake", "sources"),
+];
 
 /// Pure crates: no disk, no network in their manifests, no clock in their code.
 const PURE: &[&str] = &["schema", "sources"];

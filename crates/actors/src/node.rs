@@ -235,6 +235,12 @@ impl Node {
         self.all_have(watershed_cluster::SELECTIONS_REVISION)
     }
 
+    /// Whether every node can delete the traces of a person.
+    #[must_use]
+    pub fn deletes_traces(&self) -> bool {
+        self.all_have(watershed_cluster::TRACES_REVISION)
+    }
+
     /// A single node does not wait for its minimum version to be raised.
     fn all_have(&self, revision: u32) -> bool {
         let (view, me) = (self.cluster(), self.inner.control.route().me);

@@ -3,7 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
 use watershed_panels::{
-    Labels, Panel, Span, bounded_list, is_default, one_or_many, one_or_many_schema,
+    Labels, Measure, Panel, Span, Threshold, bounded_list, is_default, one_or_many,
+    one_or_many_schema,
 };
 
 const GROUPS_MAX: usize = 400;
@@ -82,7 +83,10 @@ pub struct RuleText {
     /// An alert for each value of `by` with matching events. The value is their number.
     #[serde(skip_serializing_if = "is_default")]
     pub search: Option<String>,
-    /// The fields by which `search` is split.
+    /// The value is this figure of the events of `search`, in place of their number.
+    #[serde(skip_serializing_if = "is_default")]
+    pub measure: Option<Measure>,
+    /// The fields by which `search` or `measure` is split.
     #[serde(skip_serializing_if = "is_default", deserialize_with = "one_or_many")]
     #[schemars(schema_with = "one_or_many_schema")]
     pub by: Vec<String>,
@@ -96,10 +100,10 @@ pub struct RuleText {
     pub window: Option<Span>,
     /// Keeps only the values above this bound.
     #[serde(skip_serializing_if = "is_default")]
-    pub above: Option<f64>,
+    pub above: Option<Threshold>,
     /// Keeps only the values below this bound.
     #[serde(skip_serializing_if = "is_default")]
-    pub below: Option<f64>,
+    pub below: Option<Threshold>,
     /// Fires when the query finds nothing.
     #[serde(skip_serializing_if = "is_default")]
     pub absent: bool,

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use watershed_panels::Labels;
+use watershed_panels::{Labels, Measure};
 use watershed_promql::NAME;
 
 use crate::rule::{ALERTS_MAX, LABEL_BYTES_MAX, LABELS_MAX, Rule, Source, label_name};
@@ -237,10 +237,26 @@ impl Rule {
             Texts::new(self.text.annotations.iter(), environment),
         );
         for ((is_new, _), own, searched, mut sample) in found.into_iter().take(ALERTS_MAX) {
+            if let Some(measure) = self.query.measure {
+                let of = Some(self.query.search()).filter(|search| !search.is_empty());
+                let of = of.map_or_else(String::new, |search| format!(" of {search:.200}"));
+                let summary = format!(
+                    "The {}{of} is {}",
+                    measure.title(),
+                    self.reading(sample.value)
+                );
+                sample.notes.insert("summary".to_owned(), summary);
+            }
             (sample.notes.values_mut()).for_each(|note| cut(note, NOTE_BYTES_MAX));
             sample.notes.extend(notes.render(&own, sample.value)?);
             if let (Ok(kind), "") = (&kind, &*sample.events) {
                 sample.events = self.query.events(kind, searched.as_ref(), &Labels::new());
+                if let Some(ms) = self
+                    .above
+                    .filter(|_| self.query.measure.is_some_and(Measure::is_latency))
+                {
+                    sample.events += &format!(" AND duration_ms:>{ms}");
+                }
             }
             matches.known += usize::from(!is_new);
             matches.found.push(sample);
@@ -252,7 +268,7 @@ impl Rule {
     /// Whether a value is beyond a bound of the rule, if that has any.
     #[must_use]
     pub fn accepts(&self, value: f64) -> bool {
-        let (above, below) = (self.above, self.text.below);
+        let (above, below) = (self.above, self.below);
         above.is_some_and(|bound| value > bound)
             || below.is_some_and(|bound| value < bound)
             || above.or(below).is_none()

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use watershed_panels::{Invalid, Labels, Query, QueryKind, Span, at_most, invalid};
+use watershed_panels::{Invalid, Labels, Query, QueryKind, Span, Threshold, at_most, invalid};
 use watershed_promql::{Kind, Steps};
 
 use crate::bytes_of;
 use crate::file::{ErrorChange, Group, RuleText};
+use crate::format::short;
 use crate::template::Template;
 
 /// The alerts of one rule.
@@ -75,7 +76,10 @@ pub struct Rule {
     pub excess: Result<(), Invalid>,
     /// With more alerts it fails; 0 for no such limit.
     pub(crate) limit: usize,
+    /// In the unit of the values.
     pub(crate) above: Option<f64>,
+    pub(crate) below: Option<f64>,
+    unit: String,
     group_labels: Arc<Labels>,
 }
 
@@ -84,13 +88,14 @@ impl RuleText {
         let query = Query {
             search: (self.search.clone()).or(self.errors.map(|_| String::new())),
             by: self.by.clone(),
+            measure: self.measure,
             sql: self.sql.clone(),
             promql: Vec::from_iter(self.expr.clone()),
             ..Query::default()
         };
         let query = match &self.panel {
             None if query == Query::default() => {
-                return invalid("needs expr, sql, search, errors or panel");
+                return invalid("needs expr, sql, search, measure, errors or panel");
             }
             None => query,
             Some(_) if query != Query::default() => {
@@ -100,6 +105,9 @@ impl RuleText {
         };
         let is_search = query.kind()? == QueryKind::Search;
         let source = match self.errors {
+            None if query.measure.is_some() && self.above.is_none() && self.below.is_none() => {
+                return invalid("measure: needs above or below");
+            }
             Some(_) if !is_search || !self.by.is_empty() => {
                 return invalid("errors: goes only with search");
             }
@@ -130,14 +138,6 @@ impl RuleText {
             }
             _ if window.0 < 1_000 => invalid(format!("window: {window} is less than 1s")),
             _ if self.absent && has_threshold => invalid("absent: does not go with above or below"),
-            _ if self
-                .above
-                .iter()
-                .chain(&self.below)
-                .any(|bound| !bound.is_finite()) =>
-            {
-                invalid("above, below: must be finite numbers")
-            }
             Source::Silent(lookback) if lookback <= window.0 => invalid(format!(
                 "lookback: {} must be longer than the window of {window}",
                 Span(lookback)
@@ -177,6 +177,21 @@ impl Rule {
                 "the window of {window} is shorter than the interval, so some events are never seen"
             ));
         }
+        let unit = match (&text.panel, query.measure) {
+            (Some(panel), _) => panel.unit(),
+            (None, measure) => measure.map_or("", |measure| measure.unit()),
+        };
+        let bound = |field, bound: &Option<Threshold>| {
+            let value = |bound: &Threshold| bound.value(field, unit, query.measure.is_some());
+            bound.as_ref().map(value).transpose()
+        };
+        let (above, below) = (bound("above", &text.above)?, bound("below", &text.below)?);
+        if let (Some(Threshold::Number(share @ 1.0..)), "ratio") = (&text.above, unit) {
+            warnings.push(format!(
+                "above: {share} means {}%; for {share} percent, write {share}%",
+                share * 100.0
+            ));
+        }
         let plain = labels
             .iter()
             .chain(&text.annotations)
@@ -208,7 +223,9 @@ impl Rule {
             notify: notify_excess.iter().flat_map(|()| notify.clone()).collect(),
             excess: inherited.excess.clone().and(notify_excess),
             limit: group.limit,
-            above: text.above.or(needs_bound.then_some(0.0)),
+            above: above.or(needs_bound.then_some(0.0)),
+            below,
+            unit: unit.to_owned(),
             window_ms: window.0,
             offset_ms: group.query_offset.0,
             text: text.clone(),
@@ -223,6 +240,27 @@ impl Rule {
     pub(crate) fn check(&self) -> Result<(), Invalid> {
         self.excess.clone()?;
         self.text.expr.as_deref().map_or(Ok(()), check_expr)
+    }
+
+    /// A value with its unit and with the threshold that it is beyond, such as `71%, above 5%`. Empty without one.
+    pub(crate) fn reading(&self, value: f64) -> String {
+        let shown = |value: f64| match self.unit.as_str() {
+            "ratio" => format!("{}%", short(value * 100.0)),
+            "ms" if value.abs() >= 1_000.0 => format!("{} s", short(value / 1_000.0)),
+            unit @ ("ms" | "s") => format!("{} {unit}", short(value)),
+            unit @ ("%" | "/min") => short(value) + unit,
+            _ if (1e4..1e15).contains(&value.abs()) => value.round().to_string(),
+            _ => short(value),
+        };
+        match (
+            self.above
+                .filter(|bound| value > *bound && self.text.above.is_some()),
+            self.below,
+        ) {
+            (Some(bound), _) => format!("{}, above {}", shown(value), shown(bound)),
+            (None, Some(bound)) => format!("{}, below {}", shown(value), shown(bound)),
+            (None, None) => String::new(),
+        }
     }
 
     /// Whether the results are stored as a metric.

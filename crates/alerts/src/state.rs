@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use watershed_panels::{Labels, events_link, is_default};
+use watershed_panels::{Labels, is_default, page_link};
 
 use crate::file::Group;
 use crate::matches::{Matches, RuleError};
@@ -73,6 +73,9 @@ pub struct Alert {
     pub annotations: Labels,
     /// The bits of the value, because JSON has no NaN.
     pub(crate) value: u64,
+    /// The value with its unit and its threshold, if the rule has one.
+    #[serde(skip_serializing_if = "is_default")]
+    pub reading: String,
     /// The search for its events.
     pub events: String,
     /// The start of its first window, and the group's `query_offset`.
@@ -99,23 +102,39 @@ impl Alert {
     /// The console's page for the events that it has seen up to this time.
     #[must_use]
     pub fn link(&self, tenant: &str, at_ms: i64) -> String {
-        events_link(
+        let (view, parameter) = match self.error_group() {
+            Some(fingerprint) => ("errors", ("id", fingerprint)),
+            None => ("explore", ("q", self.events.as_str())),
+        };
+        page_link(
             tenant,
-            &self.events,
+            view,
+            parameter,
             self.events_from_ms,
             at_ms - self.offset_ms,
         )
     }
 
+    /// The fingerprint, if it is an alert of a rule for errors.
+    #[must_use]
+    pub fn error_group(&self) -> Option<&str> {
+        let fingerprint = self.labels.get("fingerprint").map(String::as_str);
+        fingerprint.filter(|_| self.labels.contains_key("change"))
+    }
+
     /// Removes the annotations that a rule for errors takes from an exception.
     pub fn drop_quotes(&mut self) {
-        if self.labels.contains_key("fingerprint") && self.labels.contains_key("change") {
+        if self.error_group().is_some() {
             (self.annotations).retain(|name, _| !matches!(name.as_str(), "summary" | "services"));
         }
     }
 
     pub(crate) fn bytes(&self) -> usize {
-        size_of::<Self>() + bytes_of(&self.labels) + bytes_of(&self.annotations) + self.events.len()
+        size_of::<Self>()
+            + bytes_of(&self.labels)
+            + bytes_of(&self.annotations)
+            + self.events.len()
+            + self.reading.len()
     }
 
     /// Pending, firing or resolved.
@@ -289,7 +308,7 @@ impl RuleState {
                 continue;
             };
             (alert.value, alert.missing_ms) = (sample.value.to_bits(), None);
-            alert.erased = Erased::No;
+            (alert.reading, alert.erased) = (rule.reading(sample.value), Erased::No);
             (alert.annotations, alert.events) = (sample.notes, sample.events);
             if alert.fired_ms.is_none() && at_ms - alert.active_ms >= rule.text.hold.0 {
                 alert.fired_ms = Some(at_ms);

@@ -39,6 +39,66 @@ fn rule(text: &str) -> Result<Rule, String> {
     rule.map_err(|mistake| mistake.0)
 }
 
+#[test]
+fn thresholds_have_the_unit_of_their_values() {
+    let ratio = "panel: {query: {sql: s}, unit: ratio}";
+    for (query, threshold, value, reading) in [
+        ("measure: error_rate", "above: 5%", 0.714, "71.4%, above 5%"),
+        ("measure: error_rate", "above: 0", 0.001, "0.1%, above 0%"),
+        (
+            "measure: latency_p95",
+            "above: 0.5 s",
+            1_500.0,
+            "1.5 s, above 500 ms",
+        ),
+        (
+            "measure: request_rate",
+            "below: 10",
+            2.0,
+            "2/min, below 10/min",
+        ),
+        ("search: a", "above: 20", 123_456.0, "123456, above 20"),
+        ("expr: up", "above: 5%", 0.5, "0.5, above 0.05"),
+        (ratio, "above: 0.02", 0.5, "50%, above 2%"),
+    ] {
+        let rule = rule(&format!("alert: A, {query}, {threshold}")).unwrap();
+        assert!(rule.accepts(value) && rule.warnings.is_empty(), "{query}");
+        assert_eq!(rule.reading(value), reading);
+    }
+    let stored = rule(&format!("alert: A, {ratio}, above: 5")).unwrap();
+    assert_eq!(
+        stored.warnings,
+        ["above: 5 means 500%; for 5 percent, write 5%"]
+    );
+    for (text, mistake) in [
+        (
+            "measure: error_rate, above: 5",
+            "above: 5 needs its unit, which is %",
+        ),
+        (
+            "measure: lcp, above: 2500",
+            "above: 2500 needs its unit, which is ms or s",
+        ),
+        (
+            "measure: error_rate, above: 5ms",
+            "above: the unit ms does not fit",
+        ),
+        (
+            "measure: requests, below: 5%",
+            "below: the unit % does not fit",
+        ),
+        ("measure: requests", "measure: needs above or below"),
+        (
+            "measure: requests, above: many",
+            "above: must be a finite number",
+        ),
+        ("measure: requests, sql: s, above: 1", "has both"),
+    ] {
+        let found = rule(&format!("alert: A, {text}")).unwrap_err();
+        assert!(found.contains(mistake), "{found}");
+    }
+}
+
 /// Each query has two series.
 struct Node;
 
@@ -103,7 +163,10 @@ fn mistakes_name_their_place() {
         ("alert: A, expr: 'up{'", "group \"g\": rule 1 (A): expr: "),
         ("alert: A, expr: 'up[5m]'", "instant vector"),
         ("alert: A, exp: up", "exp"),
-        ("alert: A", "needs expr, sql, search, errors or panel"),
+        (
+            "alert: A",
+            "needs expr, sql, search, measure, errors or panel",
+        ),
         ("alert: A, expr: up, sql: x", "has both sql and promql"),
         (
             "alert: A, expr: up, for: soon",

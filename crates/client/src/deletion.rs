@@ -20,6 +20,8 @@ pub enum Deletion<'a> {
     Persons(&'a [String]),
     /// Up to 10 000 actors.
     Actors(&'a [String]),
+    /// Up to 10 000 persons, with the rows of their traces that name no person.
+    PersonsWithTraces(&'a [String]),
 }
 
 enum Request {
@@ -31,16 +33,22 @@ impl Deletion<'_> {
     /// An empty id is never sent, because a node of an earlier release would delete all rows. It
     /// would also ignore `person` and `import`, so these come with a call that it does not have.
     fn request(self) -> Result<Request, Error> {
-        let many =
-            |actors, persons| Ok(Request::Many(proto::DeleteManyRequest { actors, persons }));
+        let many = |list: fn(&mut proto::DeleteManyRequest) -> &mut Vec<String>, ids: &[String]| {
+            let mut request = proto::DeleteManyRequest::default();
+            list(&mut request).extend_from_slice(ids);
+            Ok(Request::Many(request))
+        };
         let mut request = proto::DeleteRowsRequest::default();
         let (name, field, id) = match self {
             Self::All => {
                 request.all_rows = true;
                 return Ok(Request::One(request));
             }
-            Self::Persons(ids) => return many(Vec::new(), ids.to_vec()),
-            Self::Actors(ids) => return many(ids.to_vec(), Vec::new()),
+            Self::Persons(ids) => return many(|request| &mut request.persons, ids),
+            Self::Actors(ids) => return many(|request| &mut request.actors, ids),
+            Self::PersonsWithTraces(ids) => {
+                return many(|request| &mut request.persons_with_traces, ids);
+            }
             Self::Person(id) => ("person", &mut request.person, id),
             Self::Actor(id) => ("actor", &mut request.actor, id),
             Self::Import(id) => ("import", &mut request.import, id),

@@ -22,7 +22,7 @@ pub use plan::{Seen, Step, due_groups, next_step, places_for, spread_step};
 pub use revision::{
     CONTROL_REVISION, EXPIRY_REVISION, NUMBERED_IDS_REVISION, OBJECTS_REVISION, RELEASE,
     ROUTING_REVISION, SELECTIONS_REVISION, SERIES_REVISION, TABLES_REVISION, TARGETS_REVISION,
-    check_minimum, minimum_for, release_name,
+    TRACES_REVISION, check_minimum, minimum_for, release_name,
 };
 pub use state::{ControlView, Node};
 pub use text::group_name;

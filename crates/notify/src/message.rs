@@ -183,10 +183,14 @@ impl Message<'_> {
             }
             let mut paragraph = format!("*{}* <{link}|Events>", alert.phase().as_str());
             let labels = Vec::from_iter(pairs(&alert.labels)).join(", ");
-            let texts = [labels]
-                .into_iter()
-                .chain(pairs(&alert.annotations).take(3));
+            let mut texts = Vec::from_iter(pairs(&alert.annotations).take(3));
+            // A fingerprint says less than the exception's own text.
+            texts.insert(alert.error_group().map_or(0, |_| texts.len()), labels);
+            if !texts.iter().any(|text| text.contains(&alert.reading)) {
+                texts.insert(0, format!("value: {}", alert.reading));
+            }
             for text in texts
+                .into_iter()
                 .filter(|text| !text.is_empty())
                 .map(|text| code(&text))
             {
@@ -207,7 +211,9 @@ impl Message<'_> {
             format!(
                 "{} since {since}, value {}\r\n{lines}Events: {}\r\n",
                 alert.phase().as_str(),
-                alert.value(),
+                Some(alert.reading.clone())
+                    .filter(|text| !text.is_empty())
+                    .unwrap_or(alert.value().to_string()),
                 self.link(alert)
             )
         });

@@ -11,7 +11,7 @@ panels:
     display: bars
   - title: Failed calls
     query:
-      search: "event_type:trace gen_ai.request.model:* -gen_ai.operation.name:(create_agent OR invoke_agent OR invoke_workflow) service_name:$service outcome:error"
+      search: "event_type:trace gen_ai.request.model:* -gen_ai.operation.name:(create_agent OR invoke_agent OR invoke_workflow) service_name:$service is_error:true"
       by: [attributes.gen_ai.request.model, error_type]
     display: bars
   - title: Tokens in
@@ -19,7 +19,7 @@ panels:
       search: *calls
       sql: |
         SELECT date_bin($step, timestamp) AS time, attributes.gen_ai.request.model AS model,
-          sum(coalesce(json_number(attributes, 'gen_ai.usage.input_tokens'), json_number(attributes, 'gen_ai.usage.prompt_tokens'))) AS value
+          sum(sample_weight * coalesce(json_number(attributes, 'gen_ai.usage.input_tokens'), json_number(attributes, 'gen_ai.usage.prompt_tokens'))) AS value
         FROM events WHERE event_type = 'trace' AND ($service IS NULL OR service_name = $service)
           AND attributes.gen_ai.request.model IS NOT NULL
           AND coalesce(attributes.gen_ai.operation.name, '') NOT IN ('create_agent', 'invoke_agent', 'invoke_workflow')
@@ -30,7 +30,7 @@ panels:
       search: *calls
       sql: |
         SELECT date_bin($step, timestamp) AS time, attributes.gen_ai.request.model AS model,
-          sum(coalesce(json_number(attributes, 'gen_ai.usage.output_tokens'), json_number(attributes, 'gen_ai.usage.completion_tokens'))) AS value
+          sum(sample_weight * coalesce(json_number(attributes, 'gen_ai.usage.output_tokens'), json_number(attributes, 'gen_ai.usage.completion_tokens'))) AS value
         FROM events WHERE event_type = 'trace' AND ($service IS NULL OR service_name = $service)
           AND attributes.gen_ai.request.model IS NOT NULL
           AND coalesce(attributes.gen_ai.operation.name, '') NOT IN ('create_agent', 'invoke_agent', 'invoke_workflow')
@@ -51,9 +51,9 @@ panels:
     query:
       search: *calls
       sql: |
-        SELECT attributes.gen_ai.request.model AS model, count(*) AS calls, count(*) FILTER (WHERE outcome = 'error') AS failed,
-          sum(coalesce(json_number(attributes, 'gen_ai.usage.input_tokens'), json_number(attributes, 'gen_ai.usage.prompt_tokens'))) AS "tokens in",
-          sum(coalesce(json_number(attributes, 'gen_ai.usage.output_tokens'), json_number(attributes, 'gen_ai.usage.completion_tokens'))) AS "tokens out"
+        SELECT attributes.gen_ai.request.model AS model, count(*) AS calls, count(*) FILTER (WHERE is_error) AS failed,
+          sum(sample_weight * coalesce(json_number(attributes, 'gen_ai.usage.input_tokens'), json_number(attributes, 'gen_ai.usage.prompt_tokens'))) AS "tokens in",
+          sum(sample_weight * coalesce(json_number(attributes, 'gen_ai.usage.output_tokens'), json_number(attributes, 'gen_ai.usage.completion_tokens'))) AS "tokens out"
         FROM events WHERE event_type = 'trace' AND ($service IS NULL OR service_name = $service)
           AND attributes.gen_ai.request.model IS NOT NULL
           AND coalesce(attributes.gen_ai.operation.name, '') NOT IN ('create_agent', 'invoke_agent', 'invoke_workflow')

@@ -3,7 +3,7 @@ description: People, page views and tracked events.
 range: 14d
 panels:
   - title: People
-    query: {search: "event_type:track event_type:page", count: {aggregate: unique}}
+    query: {search: "is_product_event:true", count: {aggregate: unique}}
     display: number
     width: 4
     height: 1
@@ -13,18 +13,18 @@ panels:
     width: 4
     height: 1
   - title: Tracked events
-    query: {search: "event_type:track"}
+    query: {search: "event_type:track is_product_event:true"}
     display: number
     width: 4
     height: 1
   - title: Active people by day
-    query: {search: "event_type:track event_type:page", count: {aggregate: unique, every: day}}
+    query: {search: "is_product_event:true", count: {aggregate: unique, every: day}}
     display: bars
   - title: Tracked events by name
-    query: {search: "event_type:track", by: event_name}
+    query: {search: "event_type:track is_product_event:true", by: event_name}
     display: bars
   - title: Pages
-    query: {search: "event_type:page", by: http_path}
+    query: {search: "event_type:page", by: http_route}
     display: table
   - title: Retention by day
     query:

@@ -6,18 +6,22 @@ panels:
   - title: CPU of processes
     query:
       promql: sum by (job, instance) (rate({__name__=~"process_cpu_time_seconds_total|process_cpu_seconds_total", job="$job"}[$window]))
+    legend: "{{job}} {{instance}}"
     unit: ratio
   - title: Memory of processes
     query:
       promql: max by (job, instance) ({__name__=~"process_memory_usage_bytes|process_resident_memory_bytes", job="$job"})
+    legend: "{{job}} {{instance}}"
     unit: By
   - title: Heap
     query:
       promql: sum by (job, instance) ({__name__=~"v8js_memory_heap_used_bytes|nodejs_heap_size_used_bytes|jvm_memory_used_bytes|go_memstats_heap_alloc_bytes", job="$job"})
+    legend: "{{job}} {{instance}}"
     unit: By
   - title: Threads and goroutines
     query:
       promql: max by (job, instance) ({__name__=~"process_thread_count|jvm_thread_count|go_goroutines|go_goroutine_count", job="$job"})
+    legend: "{{job}} {{instance}}"
   - title: Busy cores of hosts
     query:
       promql: sum by (instance) (rate({__name__=~"node_cpu_seconds_total|system_cpu_time_seconds_total", mode!="idle", state!="idle", cpu_mode!="idle", job="$job"}[$window]))

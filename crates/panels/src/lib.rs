@@ -3,6 +3,7 @@
 mod dashboard;
 mod document;
 mod links;
+mod measure;
 mod panel;
 mod ready_made;
 #[cfg(test)]
@@ -13,6 +14,7 @@ pub use document::{
     Invalid, Span, at_most, bounded_list, invalid, is_default, one_or_many, one_or_many_schema,
     read, rfc3339, text_of,
 };
-pub use links::{encoded, events_link, term};
+pub use links::{encoded, page_link, term};
+pub use measure::{Measure, Threshold};
 pub use panel::{Display, Labels, Panel, Query, QueryKind};
 pub use ready_made::{READY_MADE, ReadyMade};

@@ -25,14 +25,20 @@ pub fn term(field: &str, value: Option<&str>) -> String {
     }
 }
 
-/// The console's page for the events of a search, relative to the console.
+/// A view of the console with one parameter and a range, relative to the console.
 #[must_use]
-pub fn events_link(tenant: &str, search: &str, from_ms: i64, to_ms: i64) -> String {
-    let (from, to, mut link) = (rfc3339(from_ms), rfc3339(to_ms), "explore".to_owned());
+pub fn page_link(
+    tenant: &str,
+    view: &str,
+    (name, value): (&str, &str),
+    from_ms: i64,
+    to_ms: i64,
+) -> String {
+    let (from, to, mut link) = (rfc3339(from_ms), rfc3339(to_ms), view.to_owned());
     let pairs = [
         ("?from", &*from),
         ("&to", &to),
-        ("&q", search),
+        (&format!("&{name}"), value),
         ("&tenant", tenant),
     ];
     for (name, value) in pairs.into_iter().filter(|(_, value)| !value.is_empty()) {
@@ -76,6 +82,10 @@ impl Query {
         };
         match kind {
             QueryKind::Search => self.by.iter().for_each(|field| split_by(field)),
+            QueryKind::Measure(measure) => {
+                self.by.iter().for_each(|field| split_by(field));
+                terms.push(measure.events().to_owned());
+            }
             QueryKind::Count(count) => {
                 split_by(&count.by);
                 terms.extend(named(&count.event));
@@ -121,7 +131,18 @@ impl Query {
             _ => None,
         };
         let operation = label("span_name").map(|name| term("event_name", Some(name)));
-        [kind, service, operation].into_iter().flatten().collect()
+        let requests = texts
+            .iter()
+            .any(|text| text.contains("traces_service_request"));
+        [
+            kind,
+            requests.then(|| term("is_request", Some("true"))),
+            service,
+            operation,
+        ]
+        .into_iter()
+        .flatten()
+        .collect()
     }
 }
 

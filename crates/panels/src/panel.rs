@@ -11,6 +11,7 @@ use watershed_schema::proto::{CohortRequest, FunnelRequest, TrackRequest};
 use crate::document::{
     Invalid, Span, at_most, invalid, is_default, one_or_many, one_or_many_schema,
 };
+use crate::{Measure, Threshold};
 
 const TEXT_BYTES_MAX: usize = 32 << 10;
 const TITLE_BYTES_MAX: usize = 200;
@@ -38,6 +39,17 @@ pub struct Panel {
     #[serde(default, skip_serializing_if = "is_default")]
     #[schemars(length(max = TITLE_BYTES_MAX))]
     pub unit: String,
+    /// The name of each series, in which `{{label}}` is the value of a label.
+    #[serde(default, skip_serializing_if = "is_default")]
+    #[schemars(length(max = TITLE_BYTES_MAX))]
+    pub legend: String,
+    /// Horizontal lines in a chart.
+    #[serde(default, skip_serializing_if = "is_default")]
+    #[schemars(length(max = FIELDS_MAX))]
+    pub thresholds: Vec<Threshold>,
+    /// Marks in a chart where a service reported a new version.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub releases: bool,
     /// Columns of the grid.
     #[serde(default, skip_serializing_if = "is_default")]
     #[schemars(range(min = 1, max = COLUMNS))]
@@ -61,7 +73,7 @@ pub enum Display {
     Events,
 }
 
-/// At most one of `sql`, `promql`, `count`, `funnel` and `cohort`. With none, the search is counted.
+/// At most one of `measure`, `sql`, `promql`, `count`, `funnel` and `cohort`. With none, the search is counted.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schemars(rename = "PanelQuery")]
@@ -69,10 +81,12 @@ pub struct Query {
     /// Filters the events. Beside `sql` and `promql`, it only names the events that a point leads to.
     #[serde(skip_serializing_if = "is_default")]
     pub search: Option<String>,
-    /// Up to 8 fields by which a search is split.
+    /// Up to 8 fields by which a search or a measure is split.
     #[serde(skip_serializing_if = "is_default", deserialize_with = "one_or_many")]
     #[schemars(schema_with = "one_or_many_schema")]
     pub by: Vec<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub measure: Option<Measure>,
     /// The first time column is the time. The column `value`, or else every number, is a value.
     #[serde(skip_serializing_if = "is_default")]
     pub sql: Option<String>,
@@ -95,6 +109,7 @@ pub struct Query {
 #[derive(Clone, Debug, PartialEq)]
 pub enum QueryKind<'a> {
     Search,
+    Measure(Measure),
     Sql(&'a str),
     Promql(&'a [String]),
     Count(Box<TrackRequest>),
@@ -108,6 +123,7 @@ impl QueryKind<'_> {
     pub fn as_str(&self) -> &'static str {
         match self {
             Self::Search => "search",
+            Self::Measure(_) => "measure",
             Self::Sql(_) => "sql",
             Self::Promql(_) => "promql",
             Self::Count(_) => "count",
@@ -150,6 +166,7 @@ impl Query {
         )?;
         let mut kinds = Vec::from_iter(self.sql.as_deref().map(QueryKind::Sql));
         kinds.extend((!self.promql.is_empty()).then_some(QueryKind::Promql(&self.promql)));
+        kinds.extend(self.measure.map(QueryKind::Measure));
         if let Some(fields) = &self.count {
             kinds.push(QueryKind::Count(request("count", fields)?));
         }
@@ -165,12 +182,14 @@ impl Query {
                 other.as_str(),
                 one.as_str()
             )),
-            (Some(one), None) if !self.by.is_empty() => {
+            (Some(one), None) if !self.by.is_empty() && self.measure.is_none() => {
                 invalid(format!("by: splits a search, not {}", one.as_str()))
             }
             (Some(one), None) => Ok(one),
             (None, _) if self.search.is_some() => Ok(QueryKind::Search),
-            (None, _) => invalid("query: needs search, sql, promql, count, funnel or cohort"),
+            (None, _) => {
+                invalid("query: needs search, measure, sql, promql, count, funnel or cohort")
+            }
         }
     }
 }
@@ -194,6 +213,27 @@ impl Panel {
         if self.range == Some(Span(0)) {
             return invalid("range: must be longer than 0s");
         }
+        at_most("legend", self.legend.len(), "bytes", TITLE_BYTES_MAX)?;
+        at_most("thresholds", self.thresholds.len(), "entries", FIELDS_MAX)?;
+        self.levels()?;
         self.query.kind().map(drop)
+    }
+
+    /// The unit of its values.
+    #[must_use]
+    pub fn unit(&self) -> &str {
+        self.query
+            .measure
+            .map_or(self.unit.as_str(), |measure| measure.unit())
+    }
+
+    /// Its thresholds, in the unit of its values.
+    ///
+    /// # Errors
+    /// When one has another unit.
+    pub fn levels(&self) -> Result<Vec<f64>, Invalid> {
+        let level =
+            |one: &Threshold| one.value("thresholds", self.unit(), self.query.measure.is_some());
+        self.thresholds.iter().map(level).collect()
     }
 }

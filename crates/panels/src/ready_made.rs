@@ -8,8 +8,10 @@ pub struct ReadyMade {
     pub name: &'static str,
     /// It is listed when there are recent events of one of these types,
     pub event_types: &'static [&'static str],
-    /// or a metric whose name starts with one of these.
+    /// or a metric whose name starts with one of these,
     pub metrics: &'static [&'static str],
+    /// or a span of the past hour with this attribute.
+    pub span_attribute: Option<&'static str>,
     file: &'static str,
 }
 
@@ -19,6 +21,7 @@ pub const READY_MADE: [ReadyMade; 6] = [
         name: "services",
         event_types: &["trace"],
         metrics: &[],
+        span_attribute: None,
         file: include_str!("../dashboards/services.yml"),
     },
     ReadyMade {
@@ -27,30 +30,35 @@ pub const READY_MADE: [ReadyMade; 6] = [
         metrics: &[
             "process_", "system_", "node_", "nodejs_", "v8js_", "jvm_", "go_",
         ],
+        span_attribute: None,
         file: include_str!("../dashboards/runtime.yml"),
     },
     ReadyMade {
         name: "web-vitals",
         event_types: &["vital"],
         metrics: &[],
+        span_attribute: None,
         file: include_str!("../dashboards/web-vitals.yml"),
     },
     ReadyMade {
         name: "product",
         event_types: &["track", "page"],
         metrics: &[],
+        span_attribute: None,
         file: include_str!("../dashboards/product.yml"),
     },
     ReadyMade {
         name: "models",
         event_types: &[],
         metrics: &["gen_ai_"],
+        span_attribute: Some("gen_ai.request.model"),
         file: include_str!("../dashboards/models.yml"),
     },
     ReadyMade {
         name: "watershed",
         event_types: &[],
         metrics: &["watershed_"],
+        span_attribute: None,
         file: include_str!("../dashboards/watershed.yml"),
     },
 ];

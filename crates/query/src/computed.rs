@@ -19,7 +19,7 @@ use crate::functions::JSON_GET;
 use crate::persons::{Keys, latest_traits};
 use crate::{Engine, QueryError};
 
-pub(crate) use needs::Needs;
+pub use needs::Needs;
 use person_id::Resolver;
 
 const PERSON_ID: &str = "person_id";

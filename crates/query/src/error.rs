@@ -166,7 +166,8 @@ impl QueryError {
         }
     }
 
-    pub(crate) fn invalid(field: impl Into<String>, message: impl Into<String>) -> Self {
+    /// A mistake in a field of a request.
+    pub fn invalid(field: impl Into<String>, message: impl Into<String>) -> Self {
         Self::InvalidSpec {
             field: field.into(),
             message: message.into(),
@@ -184,7 +185,8 @@ impl QueryError {
         }
     }
 
-    pub(crate) fn internal(cause: impl std::fmt::Display) -> Self {
+    /// A failure that is not the caller's.
+    pub fn internal(cause: impl std::fmt::Display) -> Self {
         Self::Internal(cause.to_string())
     }
 }

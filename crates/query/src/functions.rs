@@ -15,8 +15,8 @@ mod json_get;
 pub(crate) mod json_syntax;
 pub(crate) mod pattern;
 pub(crate) mod percentile;
-mod request_tallies;
 mod single;
+mod spans;
 pub(crate) mod time_bucket;
 pub(crate) mod value_counts;
 mod visitor;
@@ -30,11 +30,12 @@ use datafusion::functions::math::signum;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
 use datafusion::prelude::SessionContext;
 
-pub(crate) use cohort_retention::{CohortRetention, CohortRule};
+pub use cohort_retention::{CohortRetention, CohortRule};
 pub(crate) use grouping::EXCEPTION_FINGERPRINT;
 pub(crate) use internal::{Internal, map_values};
-pub(crate) use visitor::{IS_CRAWLER, URL_HOST, URL_PARAMETER, USER_AGENT};
-pub(crate) use window_funnel::WindowFunnel;
+pub(crate) use spans::{SPAN_KIND, SPAN_WEIGHT};
+pub(crate) use visitor::{IS_CRAWLER, URL_HOST, URL_PARAMETER, URL_ROUTE, USER_AGENT};
+pub use window_funnel::WindowFunnel;
 
 /// Text of a value inside a JSON text.
 pub(crate) static JSON_GET: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| Arc::new(json_get::text()));
@@ -42,10 +43,10 @@ pub(crate) static JSON_GET: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| Arc::new
 pub(crate) static JSON_NUMBER: LazyLock<Arc<ScalarUDF>> =
     LazyLock::new(|| Arc::new(json_get::number()));
 /// The start of the calendar period that contains a time.
-pub(crate) static TIME_BUCKET: LazyLock<Arc<ScalarUDF>> =
+pub static TIME_BUCKET: LazyLock<Arc<ScalarUDF>> =
     LazyLock::new(|| Arc::new(time_bucket::function()));
 /// Sum of doubles that does not depend on their order.
-pub(crate) static EXACT_SUM: LazyLock<Arc<AggregateUDF>> =
+pub static EXACT_SUM: LazyLock<Arc<AggregateUDF>> =
     LazyLock::new(|| Arc::new(exact_sum::function()));
 
 static WINDOW_FUNNEL: LazyLock<Arc<AggregateUDF>> =
@@ -73,9 +74,13 @@ pub(crate) fn session(state: SessionStateBuilder) -> SessionContext {
         &TIME_BUCKET,
         &URL_HOST,
         &URL_PARAMETER,
+        &URL_ROUTE,
+        &SPAN_KIND,
+        &SPAN_WEIGHT,
         &USER_AGENT,
         &IS_CRAWLER,
         &EXCEPTION_FINGERPRINT,
+        &grouping::FORMER_FINGERPRINT,
         &grouping::EXCEPTION_CULPRIT,
         &grouping::LOG_TEMPLATE,
     ] {
@@ -84,7 +89,9 @@ pub(crate) fn session(state: SessionStateBuilder) -> SessionContext {
     session.register_udf(has_word::function());
     session.register_udf(json_get::has::JsonHas::default().into());
     session.register_udaf(value_counts::function());
-    session.register_udaf(request_tallies::function());
+    for function in spans::aggregates() {
+        session.register_udaf(function);
+    }
     session.register_udf(signum().as_ref().clone().with_aliases(["sign"]));
     for function in [&EXACT_SUM, &WINDOW_FUNNEL, &COHORT_RETENTION] {
         session.register_udaf(function.as_ref().clone());

@@ -2,7 +2,7 @@
 //!
 //! Each module uses only those that are listed after it:
 //!
-//! * requests: `analytics`, `live`, `condition`, `history`, `lookup`, `sql`, `metrics`, `computed`,
+//! * requests: `analysis`, `live`, `condition`, `history`, `lookup`, `sql`, `metrics`, `computed`,
 //!   `persons`, `search`, `distributed`, `engine`
 //! * planning: `postgres`, `session`, `spill`, `optimizer`, `scan`
 //! * changes to DataFusion: `limits`, `upstream` (its defects), `semantics` (our rules),
@@ -16,7 +16,7 @@
 //! below the watermark come from the lake, all others from the hot tier. Both scans return the
 //! tenant's rows alone, before any expression of the statement is evaluated.
 
-mod analytics;
+pub mod analysis;
 mod computed;
 mod condition;
 mod distributed;
@@ -50,9 +50,8 @@ mod spill;
 mod sql;
 mod upstream;
 
-pub use analytics::facets::{FacetsRequest, FacetsResponse};
-pub use analytics::json_paths::JsonPathsRequest;
-pub use analytics::range::time_bounds;
+pub use analysis::json_paths::JsonPathsRequest;
+pub use analysis::range::time_bounds;
 pub use condition::Condition;
 pub use engine::{Engine, Limits};
 pub use error::{ErrorKind, QueryError, SearchIncomplete};
@@ -71,6 +70,6 @@ pub use progress::Progress;
 pub use runtime::disk::{SpillSettings, SpillUsage};
 pub use runtime::threads::{request_threads, set_query_niceness};
 pub use runtime::width::of_batch as batch_bytes;
-pub use search_text::{search_condition, search_field};
+pub use search_text::{SearchTerm, search_condition, search_field, search_terms};
 pub use series_cache::MetricSettings;
-pub use sql::{Description, Encoder, Param, ParquetWriter, PlanBuilder, PlanQuery, Rows, SqlQuery};
+pub use sql::{Description, Encoder, Param, ParquetWriter, Rows, SqlQuery};

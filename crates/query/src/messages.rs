@@ -30,7 +30,7 @@ impl QueryError {
         }
     }
 
-    pub(crate) fn of(error: DataFusionError, memory_bytes: usize) -> Self {
+    pub fn of(error: DataFusionError, memory_bytes: usize) -> Self {
         Self::classify(&error, memory_bytes, "")
     }
 

@@ -12,8 +12,9 @@ mod scope;
 pub(crate) mod threads;
 pub(crate) mod width;
 
+pub use scope::Attempts;
 pub(crate) use scope::{
-    Attempts, BATCH_BYTES_MAX, BATCH_ROWS_MAX, Overflow, Scope, TRIMMED_ATTEMPTS, applies,
-    check_cancelled, is_on,
+    BATCH_BYTES_MAX, BATCH_ROWS_MAX, Overflow, Scope, TRIMMED_ATTEMPTS, applies, check_cancelled,
+    is_on,
 };
 pub(crate) use threads::cores;

@@ -43,6 +43,63 @@ pub fn search_condition(
     text: &str,
     variables: &BTreeMap<String, String>,
 ) -> Result<String, QueryError> {
+    read(text, variables, |node| condition::of(&node))
+}
+
+/// A part of a search that the others must match with.
+#[derive(Clone, Debug)]
+pub struct SearchTerm {
+    /// SQL, without the negation.
+    pub condition: String,
+    pub is_negated: bool,
+    /// The columns and paths that it names. Plain text is the empty name.
+    pub fields: Vec<String>,
+}
+
+/// The parts of a search that `AND` or a space joins outside brackets.
+///
+/// # Errors
+/// When the search is not valid.
+pub fn search_terms(
+    text: &str,
+    variables: &BTreeMap<String, String>,
+) -> Result<Vec<SearchTerm>, QueryError> {
+    read(text, variables, |node| {
+        let (mut terms, mut rest) = (Vec::new(), vec![node]);
+        while let Some(node) = rest.pop() {
+            let (node, is_negated) = match node {
+                Node::All(nodes) => {
+                    rest.extend(nodes.into_iter().rev());
+                    continue;
+                }
+                Node::Not(node) => (*node, true),
+                other => (other, false),
+            };
+            terms.push(SearchTerm {
+                condition: condition::of(&node)?,
+                is_negated,
+                fields: fields(&node),
+            });
+        }
+        Ok(terms)
+    })
+}
+
+fn fields(node: &Node<'_>) -> Vec<String> {
+    match node {
+        Node::Any(nodes) | Node::All(nodes) => nodes.iter().flat_map(fields).collect(),
+        Node::Not(node) | Node::Bracket(node) => fields(node),
+        Node::Term(term) => {
+            vec![(term.field).map_or_else(String::new, |name| field::canonical(&name.read()))]
+        }
+    }
+}
+
+fn read<T>(
+    text: &str,
+    variables: &BTreeMap<String, String>,
+    make: impl FnOnce(Node<'_>) -> Result<T, Mistake>,
+) -> Result<T, QueryError> {
     let quoted = variables.iter().map(|(name, value)| {
         (
             name.as_str(),
@@ -51,8 +108,8 @@ pub fn search_condition(
     });
     let quoted = BTreeMap::from_iter(quoted);
     let bound = parse::parse(text).map(|node| bind(node, &quoted));
-    let sql = bound.and_then(|node| condition::of(&node.unwrap_or(Node::All(Vec::new()))));
-    sql.map_err(|Mistake { at, message }| {
+    let made = bound.and_then(|node| make(node.unwrap_or(Node::All(Vec::new()))));
+    made.map_err(|Mistake { at, message }| {
         let position = text[..at].chars().count() + 1;
         QueryError::invalid(FUNCTION, format!("{message} (at character {position})"))
     })
@@ -68,6 +125,7 @@ fn bind<'a>(node: Node<'a>, quoted: &'a BTreeMap<&str, String>) -> Option<Node<'
         Node::Any(nodes) => each(nodes).map(Node::Any),
         Node::All(nodes) => each(nodes).map(Node::All),
         Node::Not(node) => bind(*node, quoted).map(|node| Node::Not(Box::new(node))),
+        Node::Bracket(node) => bind(*node, quoted).map(|node| Node::Bracket(Box::new(node))),
         Node::Term(mut term) => {
             let name = term.value.raw.strip_prefix('$');
             match name.and_then(|name| quoted.get(name)) {
@@ -96,7 +154,7 @@ pub fn search_field(name: &str) -> Result<String, QueryError> {
         (Some(path), _) => format!(
             "json_get(\"{}\", {})",
             field.column,
-            condition::literal(path)
+            watershed_traces::literal(path)
         ),
         (None, Kind::Text | Kind::Int | Kind::Int32) => format!("\"{}\"", field.column),
         (None, _) => format!("CAST(\"{}\" AS TEXT)", field.column),

@@ -1,7 +1,7 @@
-//! Describes and runs statements and plans for one tenant.
+//! Describes and runs statements for one tenant.
 //!
 //! A statement passes through `syntax` (parser, complexity) and `guard` (read-only). From there,
-//! `request` admits and plans statements and plans alike, and `results` runs them.
+//! `request` admits and plans it, and `results` runs it.
 
 mod describe;
 mod explain;
@@ -31,7 +31,7 @@ use results::Piece;
 pub use describe::Description;
 pub use params::Param;
 pub use parquet_writer::ParquetWriter;
-pub use request::{PlanBuilder, PlanQuery, SqlQuery};
+pub use request::SqlQuery;
 
 /// A result as Arrow batches.
 pub struct Rows {
@@ -70,14 +70,6 @@ impl Engine {
     /// Any error before the first row. Later ones end the stream.
     pub fn rows(&self, query: SqlQuery) -> BoxFuture<'static, Result<Rows, QueryError>> {
         Box::pin(batches(Request::sql(self, query)))
-    }
-
-    /// Like [`Engine::rows`], for a plan in place of a statement. The same limits apply.
-    ///
-    /// # Errors
-    /// Any error before the first row. Later ones end the stream.
-    pub fn plan_rows(&self, query: PlanQuery) -> BoxFuture<'static, Result<Rows, QueryError>> {
-        Box::pin(batches(Request::built(self, query)))
     }
 
     /// Like [`Engine::rows`], for a statement without parameters.

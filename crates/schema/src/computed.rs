@@ -49,4 +49,34 @@ pub const COMPUTED: &[Computed] = &[
         Kind::Text,
         "the group of an exception, from its type and stack trace; null for other events",
     ),
+    column(
+        "is_request",
+        Kind::Bool,
+        "whether it is a span in which a service handled a request, a message or a scheduled job",
+    ),
+    column(
+        "is_error",
+        Kind::Bool,
+        "whether it reports a failure, by its outcome, its log level or its HTTP status",
+    ),
+    column(
+        "is_product_event",
+        Kind::Bool,
+        "whether it is a page view or a tracked event, other than identify, alias and group",
+    ),
+    column(
+        "is_log",
+        Kind::Bool,
+        "whether it is a log line, of any source",
+    ),
+    column(
+        "sample_weight",
+        Kind::Float,
+        "the number of events that it represents; above 1 for a sampled span",
+    ),
+    column(
+        "http_route",
+        Kind::Text,
+        "the attribute http.route, or else http_path with :id in place of each id",
+    ),
 ];

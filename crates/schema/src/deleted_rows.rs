@@ -28,6 +28,9 @@ pub enum DeletedRows {
         sessions: BTreeSet<String>,
         /// The values of `actor_id` that name no user.
         placeholders: Vec<String>,
+        /// Selects rows without a user and without an anonymous id.
+        #[serde(default)]
+        traces: BTreeSet<String>,
     },
 }
 
@@ -42,6 +45,7 @@ impl DeletedRows {
                 anonymous_ids: person.anonymous_ids.iter().cloned().collect(),
                 sessions: person.session_ids.iter().cloned().collect(),
                 placeholders: person.placeholders.clone(),
+                traces: person.trace_ids.iter().cloned().collect(),
             },
             None if request.is_import => {
                 Self::Workflows(ids.map(|name| format!("{IMPORT_PREFIX}{name}")).collect())
@@ -62,11 +66,13 @@ impl DeletedRows {
                 users,
                 anonymous_ids,
                 sessions,
+                traces,
                 ..
             } => vec![
                 (Column::ActorId, users),
                 (Column::AnonymousId, anonymous_ids),
                 (Column::SessionId, sessions),
+                (Column::TraceId, traces),
             ],
         };
         keys.retain(|(_, values)| !values.is_empty());
@@ -80,6 +86,13 @@ impl DeletedRows {
             Self::All => &[],
             Self::Actors(_) => &[Column::ActorId, Column::AnonymousId],
             Self::Workflows(_) => &[Column::WorkflowId],
+            Self::Persons { traces, .. } if !traces.is_empty() => &[
+                Column::ActorId,
+                Column::AnonymousId,
+                Column::SessionId,
+                Column::EventType,
+                Column::TraceId,
+            ],
             Self::Persons { .. } => &[
                 Column::ActorId,
                 Column::AnonymousId,
@@ -102,11 +115,14 @@ impl DeletedRows {
                 anonymous_ids,
                 sessions,
                 placeholders,
+                traces,
             } => {
+                let is_no_user = |id| Placeholders::new(placeholders).contains(id);
                 let is_linked = is_in(Column::AnonymousId, anonymous_ids)
                     || text(Column::EventType) == Some(EventType::Replay.as_str())
-                        && is_in(Column::SessionId, sessions);
-                let is_no_user = |id| Placeholders::new(placeholders).contains(id);
+                        && is_in(Column::SessionId, sessions)
+                    || is_in(Column::TraceId, traces)
+                        && text(Column::AnonymousId).is_none_or(is_no_user);
                 is_in(Column::ActorId, users)
                     || is_linked && text(Column::ActorId).is_none_or(is_no_user)
             }

@@ -1,4 +1,4 @@
-//! Analytics, facets and lookups. Cancelling also ends the work on the nodes that are read from.
+//! Analytics and lookups. Cancelling also ends the work on the nodes that are read from.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,9 +8,8 @@ use futures::stream::{self, BoxStream, StreamExt as _};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 use watershed_access::{Caller, Refusal};
 use watershed_actors::now_us;
-use watershed_query::{
-    Engine, FacetsRequest, FacetsResponse, JsonPathsRequest, Lookup, Progress, QueryError,
-};
+use watershed_query::{Engine, JsonPathsRequest, Lookup, Progress, QueryError};
+use watershed_reports::Analytics as _;
 pub use watershed_schema::proto::analytics_request::Question;
 pub use watershed_schema::proto::analytics_response::Said as Reply;
 use watershed_schema::{TenantId, proto};
@@ -54,17 +53,6 @@ impl Service {
             Some((Ok(Reply::Progress(report)), Some((result, ticks, progress))))
         });
         Ok(replies.boxed())
-    }
-
-    /// The frequent values of fields.
-    pub async fn facets(
-        &self,
-        caller: &Caller,
-        request: &FacetsRequest,
-    ) -> Result<FacetsResponse, Refusal> {
-        let tenant = self.reader(caller).await?;
-        let facets = self.engine.facets(&tenant, request).await;
-        facets.map_err(|error| Failures::of(caller).query(&error))
     }
 
     /// The paths that occur in the JSON columns of a time range.

@@ -78,15 +78,29 @@ impl Service {
             to_ms,
         };
         let (types, metrics) = tokio::try_join!(
-            self.select::<Present>(caller, sql),
+            self.report(caller, |reader| async move {
+                reader.select::<Present>(sql).await
+            }),
             self.labels(caller, listing, Some(NAME.to_owned()))
         )?;
+        let mut with_spans = Vec::new();
+        for attribute in READY_MADE.iter().filter_map(|one| one.span_attribute) {
+            let sql = format!(
+                "SELECT event_type FROM events WHERE event_type = 'trace' AND timestamp > now() - INTERVAL '1 hour' \
+                 AND json_get(attributes, '{attribute}') IS NOT NULL LIMIT 1"
+            );
+            let found = self.report(caller, |reader| async move {
+                reader.select::<Present>(sql).await
+            });
+            with_spans.extend(found.await?.first().map(|_| Some(attribute)));
+        }
         let found = READY_MADE.iter().filter(|one| {
             let is_wanted =
                 |name: &String| one.metrics.iter().any(|prefix| name.starts_with(prefix));
             types
                 .iter()
                 .any(|found| one.event_types.contains(&&*found.event_type))
+                || with_spans.contains(&one.span_attribute)
                 || metrics.get().iter().any(is_wanted)
         });
         Ok(found.map(|one| one.name).collect())

@@ -18,7 +18,7 @@ use crate::sql::Statement;
 const COUNT_ATTEMPTS: usize = 3;
 /// The most actors or persons of one deletion.
 const SUBJECTS_MAX: usize = 10_000;
-/// The most anonymous ids, and the most sessions, of one job. More take several jobs.
+/// The most anonymous ids, sessions and traces, each, of one job. More take several jobs.
 const PAGE_IDS_MAX: usize = 200_000;
 const PAGE_BYTES_MAX: usize = 16 << 20;
 /// The most ids that a statement names, and their bytes.
@@ -35,6 +35,8 @@ pub enum RowsToDelete {
     Actors(Vec<String>),
     /// Values of `person_id`.
     Persons(Vec<String>),
+    /// The same, with the rows of their traces that name no person.
+    PersonsWithTraces(Vec<String>),
     /// The name of an import.
     Import(String),
 }
@@ -43,8 +45,10 @@ pub enum RowsToDelete {
 /// person, so those that do not fit into one job are deleted before the person's own rows and links.
 struct Jobs {
     last: Option<PeerDeleteFilter>,
-    /// For persons: their ids, and the last session and anonymous id that a job has had.
+    /// For persons: their ids, and the last trace, session and anonymous id that a job has had.
     persons: Vec<String>,
+    /// `None` if their traces stay.
+    after_trace: Option<String>,
     after_session: String,
     after_device: String,
 }
@@ -64,9 +68,18 @@ impl Service {
             RowsToDelete::All => caller.audit_detail("actor", None::<String>),
             RowsToDelete::Actors(ids) => audit("actor", ids),
             RowsToDelete::Persons(ids) => audit("person", ids),
+            RowsToDelete::PersonsWithTraces(ids) => {
+                audit("person", ids);
+                caller.audit_detail("traces", true);
+            }
             RowsToDelete::Import(name) => caller.audit_detail("import", name.clone()),
         }
         let (mut jobs, failures) = (self.jobs(caller, rows)?, Failures::of(caller));
+        if jobs.after_trace.is_some() && !self.parts.node.deletes_traces() {
+            return Err(Refusal::Unavailable(
+                "deleting the traces of a person needs release 0.1.3 on all nodes".to_owned(),
+            ));
+        }
         let mut steps = Vec::<proto::UpkeepStep>::new();
         while steps.iter().all(|step| step.failed.is_empty())
             && let Some(filter) = Box::pin(self.next_job(caller, &mut jobs)).await?
@@ -128,7 +141,41 @@ impl Service {
             total.lake_rows += counted.lake_rows;
             total.dead_letter_rows += counted.dead_letter_rows;
         }
+        if !jobs.persons.is_empty() {
+            Box::pin(self.count_what_stays(caller, &jobs, &mut total)).await?;
+        }
         Ok(total)
+    }
+
+    async fn count_what_stays(
+        &self,
+        caller: &Caller,
+        jobs: &Jobs,
+        total: &mut proto::CountRowsToDeleteResponse,
+    ) -> Result<(), Refusal> {
+        let list = parameters(0, jobs.persons.len());
+        let params = || jobs.persons.iter().map(String::as_str).collect();
+        if jobs.after_trace.is_none() {
+            let sql = format!(
+                "SELECT count(*) FROM events WHERE person_id IS NULL AND event_type <> 'replay' AND trace_id IN ({})",
+                traces_of(&list)
+            );
+            self.each_batch(caller, sql, params(), |batch| {
+                let counts = batch.column(0).as_primitive::<Int64Type>().values().iter();
+                total.trace_rows_left += counts.map(|count| count.unsigned_abs()).sum::<u64>();
+            })
+            .await?;
+        }
+        let sql = format!(
+            "SELECT DISTINCT actor_id FROM events WHERE actor_id IS NOT NULL AND actor_id NOT IN ({list}) \
+             AND person_id = actor_id AND actor_id IN ({}) ORDER BY 1 LIMIT 20",
+            previous_ids_of(&list)
+        );
+        self.each_batch(caller, sql, params(), |batch| {
+            let users = batch.column(0).as_string::<i32>().iter().flatten();
+            total.users_left.extend(users.map(str::to_owned));
+        })
+        .await
     }
 
     async fn count_job(
@@ -159,11 +206,14 @@ impl Service {
     fn jobs(&self, caller: &Caller, rows: RowsToDelete) -> Result<Jobs, Refusal> {
         let tenant = caller.tenant_for(Access::Admin)?.as_str().to_owned();
         let is_import = matches!(rows, RowsToDelete::Import(_));
+        let has_traces = matches!(rows, RowsToDelete::PersonsWithTraces(_));
         let (mut ids, persons) = match rows {
             RowsToDelete::All => Default::default(),
             RowsToDelete::Import(name) => (vec![name], Vec::new()),
             RowsToDelete::Actors(ids) => (checked("actors", ids)?, Vec::new()),
-            RowsToDelete::Persons(ids) => checked("persons", ids).map(|ids| (ids.clone(), ids))?,
+            RowsToDelete::Persons(ids) | RowsToDelete::PersonsWithTraces(ids) => {
+                checked("persons", ids).map(|ids| (ids.clone(), ids))?
+            }
         };
         if let Some(id) = (persons.iter()).find(|id| self.engine.placeholders().contains(id)) {
             return Err(Refusal::Invalid(format!(
@@ -180,6 +230,7 @@ impl Service {
         Ok(Jobs {
             last: Some(last),
             persons,
+            after_trace: has_traces.then(String::new),
             after_session: String::new(),
             after_device: String::new(),
         })
@@ -202,21 +253,34 @@ impl Service {
             )
         };
         let linked = format!(
-            "{} UNION ALL SELECT json_get(data, 'previousId') FROM events \
-             WHERE event_type = 'track' AND event_name = 'alias' AND actor_id IN ({list})",
-            of_persons("anonymous_id")
+            "{} UNION ALL {}",
+            of_persons("anonymous_id"),
+            previous_ids_of(&list)
         );
         let mut person = PeerPerson {
             placeholders: self.engine.placeholders().ids().to_vec(),
             ..PeerPerson::default()
         };
-        // Sessions come first, because they are also found through the rows of anonymous ids.
+        // Traces are also found through sessions, and both through the rows of anonymous ids.
         let (sessions, mut has_more) = (of_persons("session_id"), false);
         for (select, ids, after) in [
-            (sessions, &mut person.session_ids, &mut jobs.after_session),
-            (linked, &mut person.anonymous_ids, &mut jobs.after_device),
+            (
+                traces_of(&list),
+                &mut person.trace_ids,
+                jobs.after_trace.as_mut(),
+            ),
+            (
+                sessions,
+                &mut person.session_ids,
+                Some(&mut jobs.after_session),
+            ),
+            (
+                linked,
+                &mut person.anonymous_ids,
+                Some(&mut jobs.after_device),
+            ),
         ] {
-            if !has_more {
+            if !has_more && let Some(after) = after {
                 (*ids, has_more) = self.page(caller, &select, &jobs.persons, after).await?;
             }
         }
@@ -342,6 +406,22 @@ impl Service {
         }
         Ok(())
     }
+}
+
+/// The traces that have a row of these persons, or a row without a person in one of their sessions.
+fn traces_of(persons: &str) -> String {
+    format!(
+        "SELECT trace_id AS id FROM events WHERE trace_id IS NOT NULL AND person_id IN ({persons}) \
+         UNION ALL SELECT trace_id FROM events WHERE trace_id IS NOT NULL AND person_id IS NULL AND session_id IN \
+         (SELECT session_id FROM events WHERE session_id IS NOT NULL AND person_id IN ({persons}))"
+    )
+}
+
+fn previous_ids_of(users: &str) -> String {
+    format!(
+        "SELECT json_get(data, 'previousId') FROM events \
+         WHERE event_type = 'track' AND event_name = 'alias' AND actor_id IN ({users})"
+    )
 }
 
 /// `$3, $4` for two parameters after two others.

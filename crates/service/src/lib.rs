@@ -19,11 +19,11 @@ mod failure;
 mod hot_tier;
 mod intake;
 mod lake;
-mod log_patterns;
 mod metrics;
 mod objects;
 mod panels;
 mod reader;
+mod reports;
 mod reserved;
 mod ruler;
 mod scope;
@@ -31,7 +31,6 @@ mod sql;
 mod status;
 mod subscriptions;
 mod traces;
-mod trend;
 
 use std::sync::Arc;
 
@@ -46,28 +45,31 @@ use watershed_streams::Streams;
 pub use analytics::{Question, Reply};
 pub use dashboards::DashboardEntry;
 pub use deletion::RowsToDelete;
-pub use errors::{ErrorDetails, ErrorGroups, ErrorStatus};
 pub use hot_tier::ClusterShards;
 pub use intake::{Format, IntakeLimits, Receipt, Visitors};
-pub use log_patterns::LogPatterns;
 pub use panels::{PanelResult, PanelsRequest};
 pub use scope::to_json_within_limits;
 pub use sql::{Pieces, Prepared, Rows, Statement};
 pub use subscriptions::{LiveQuery, Subscriptions};
 pub use time_range::TimeRange;
 pub use traces::spans;
-pub use trend::Selection;
 pub use watershed_access::{Auth, Caller, Refusal};
 pub use watershed_actors::priority;
 pub use watershed_alerts::{RuleFile, Silence};
 pub use watershed_notify::Notifier;
 pub use watershed_query::postgres;
 pub use watershed_query::{
-    Description, Encoder, FacetsRequest, FacetsResponse, JsonPathsRequest, Listing, Lookup, Param,
-    ParquetWriter, PlanBuilder, PromQuery, function_names, request_threads,
+    Description, Encoder, JsonPathsRequest, Listing, Lookup, Param, ParquetWriter, PromQuery,
+    function_names, request_threads,
 };
+pub use watershed_reports::errors::{ErrorDetails, ErrorGroups, ErrorStatus};
+pub use watershed_reports::outliers::Outliers;
+pub use watershed_reports::patterns::LogPatterns;
+pub use watershed_reports::people::{Persons, Session as SessionSummary};
+pub use watershed_reports::services::Report as ServiceReport;
+pub use watershed_reports::vitals::WebVitals;
+pub use watershed_reports::{FacetsRequest, FacetsResponse, Selection, sample};
 pub use watershed_traces::Scope as SpanScope;
-pub use watershed_traces::figures::Report as ServiceReport;
 pub use watershed_traces::list::{
     LIMIT_MAX as TRACES_MAX, Sort as TraceSort, Trace as TraceSummary,
 };

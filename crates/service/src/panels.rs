@@ -1,5 +1,6 @@
 //! Runs the panels of a dashboard, a few at a time, and sends each result as it is ready.
 
+mod analytics;
 pub(crate) mod series;
 pub(crate) mod table;
 
@@ -13,8 +14,11 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 use watershed_access::{Access, Caller, Refusal};
 use watershed_memory::{Purpose, request};
-use watershed_panels::{Display, Labels, PANELS_MAX, Panel, QueryKind, check_variable, panel_list};
+use watershed_panels::{
+    Display, Labels, Measure, PANELS_MAX, Panel, QueryKind, check_variable, panel_list,
+};
 use watershed_query::{Frame, is_by_bucket};
+use watershed_reports::measures;
 
 use crate::objects::mistake;
 use crate::{Selection, Service, TimeRange, to_json_within_limits};
@@ -37,7 +41,7 @@ const STEPS_S: [i64; 15] = [
 const DAY_S: i64 = 86_400;
 /// The columns of a list of events.
 const EVENT_COLUMNS: &str = "timestamp, _shard, _seq, event_type, service_name, \
-    left(coalesce(log_message, error_message, event_name), 300) AS text, duration_ms, outcome, log_level";
+    left(coalesce(log_message, error_message, event_name), 300) AS text, duration_ms, outcome, log_level, is_error";
 
 /// Panels, and what they share.
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -86,7 +90,36 @@ struct Data {
     columns: Vec<String>,
     /// The search for all events behind the panel.
     events: String,
+    /// The panel's thresholds, in the unit of its values.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(default)]
+    thresholds: Vec<f64>,
+    /// With `releases`: a series with the labels `service` and `version` and one point for each.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schemars(default)]
+    releases: Vec<Series>,
     warnings: Vec<String>,
+}
+
+impl Data {
+    fn keep_largest(&mut self, left_out: usize) {
+        let count = self.series.len() + left_out;
+        if count > SERIES_MAX {
+            let size = |series: &Series| {
+                series
+                    .points
+                    .iter()
+                    .map(|(_, value)| value.abs().max(0.0))
+                    .sum::<f64>()
+            };
+            self.warnings.push(format!(
+                "only the largest {SERIES_MAX} of {count} series are shown"
+            ));
+            self.series
+                .sort_by_cached_key(|series| std::cmp::Reverse(size(series).to_bits()));
+            self.series.truncate(SERIES_MAX);
+        }
+    }
 }
 
 /// A round width that divides a range into few enough buckets.
@@ -113,7 +146,7 @@ impl Service {
             &request.to,
             &request.timezone,
         )?;
-        let Selection { from_us, to_us, .. } = Selection::new(String::new(), &range)?;
+        let Selection { from_us, to_us, .. } = range.selection(String::new())?;
         let panels = std::mem::take(&mut request.panels);
         let (service, shared) = (self.clone(), Arc::new((self.clone(), caller, request)));
         let run = move |(index, panel): (usize, Panel)| {
@@ -168,6 +201,7 @@ impl Service {
             from_ms: from_us / 1000,
             to_ms: to_us / 1000,
             events: panel.query.events(&kind, None, &frame.variables),
+            thresholds: panel.levels().map_err(mistake)?,
             ..Data::default()
         };
         let shape = match (panel.display, &kind) {
@@ -195,8 +229,20 @@ impl Service {
         let is_divisible = match kind {
             QueryKind::Sql(sql) => is_by_bucket(sql),
             QueryKind::Funnel(_) | QueryKind::Cohort(_) => false,
+            // Later reports change earlier buckets.
+            QueryKind::Measure(measure) => {
+                measure != Measure::Exceptions && measure.vital().is_none()
+            }
             _ => true,
         };
+        if panel.releases && shape == Shape::OverTime {
+            let sql = measures::releases(panel.query.search(), &frame.variables);
+            let sql = sql.map_err(|error| Refusal::Invalid(error.to_string()))?;
+            data.releases = self
+                .series_of_sql(caller, &sql, &frame, BOUNDS)
+                .await?
+                .series;
+        }
         if matches!(shape, Shape::Single | Shape::Totals) {
             frame.step_ms = length_ms;
         } else if is_divisible {
@@ -219,22 +265,7 @@ impl Service {
             )
             .await?;
         (data.series, data.step_ms, data.warnings) = (found.series, found.step_ms, found.warnings);
-        let count = data.series.len() + found.series_left_out;
-        if count > SERIES_MAX {
-            let size = |series: &Series| {
-                series
-                    .points
-                    .iter()
-                    .map(|(_, value)| value.abs().max(0.0))
-                    .sum::<f64>()
-            };
-            data.warnings.push(format!(
-                "only the largest {SERIES_MAX} of {count} series are shown"
-            ));
-            data.series
-                .sort_by_cached_key(|series| std::cmp::Reverse(size(series).to_bits()));
-            data.series.truncate(SERIES_MAX);
-        }
+        data.keep_largest(found.series_left_out);
         for series in &mut data.series {
             request::check()?;
             series

@@ -11,7 +11,7 @@ use watershed_sources::Transformed;
 
 /// One stored point with such a name would replace the computed series, or join the node's own.
 static METRICS: LazyLock<Vec<Matcher>> = LazyLock::new(|| {
-    let names = r#"{__name__=~"traces_(spanmetrics|service_graph)_.*|target_info|ALERTS"}"#;
+    let names = r#"{__name__=~"traces_(spanmetrics_|service_graph_|service_request).*|target_info|ALERTS"}"#;
     parse_selector(names).expect("invariant: it is valid")
 });
 

@@ -1,4 +1,4 @@
-//! SQL statements and plans, under the limits of the node's engine.
+//! SQL statements, under the limits of the node's engine.
 
 use std::time::Duration;
 
@@ -9,8 +9,7 @@ use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use watershed_access::{Caller, Refusal};
 use watershed_memory::request;
 use watershed_query::{
-    Description, Encoder, Engine, Param, PlanBuilder, PlanQuery, QueryError, SqlQuery, batch_bytes,
-    postgres,
+    Description, Encoder, Engine, Param, QueryError, SqlQuery, batch_bytes, postgres,
 };
 
 use crate::Service;
@@ -100,21 +99,6 @@ impl Service {
     pub async fn execute(&self, caller: &Caller, statement: Statement) -> Result<Rows, Refusal> {
         let (engine, query) = self.bind(caller, statement).await?;
         Rows::of(engine.rows(query).await, caller)
-    }
-
-    /// Runs the plan that `build` makes of the caller's `events`, for languages other than SQL.
-    pub async fn submit(
-        &self,
-        caller: &Caller,
-        build: PlanBuilder,
-        deadline: Option<Duration>,
-    ) -> Result<Rows, Refusal> {
-        let query = PlanQuery {
-            tenant: self.reader(caller).await?,
-            deadline,
-            build,
-        };
-        Rows::of(self.engine.plan_rows(query).await, caller)
     }
 
     /// Runs a statement, and encodes its result on the query threads.

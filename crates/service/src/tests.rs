@@ -119,12 +119,15 @@ async fn first_column(rows: Result<Rows, Refusal>) -> Result<Vec<String>, Refusa
     Ok(values.collect())
 }
 
-fn names() -> PlanBuilder {
-    Arc::new(|events| events.select_columns(&["event_name"]))
+fn names() -> Statement {
+    Statement {
+        sql: "SELECT event_name FROM events".to_owned(),
+        ..Statement::default()
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn statements_and_plans_read_the_callers_tenant_within_the_limits() {
+async fn statements_read_the_callers_tenant_within_the_limits() {
     let dir = tempfile::tempdir().unwrap();
     let service = start(dir.path()).await;
     let (acme, _) = caller(&service, "admin", "acme").await;
@@ -152,9 +155,9 @@ async fn statements_and_plans_read_the_callers_tenant_within_the_limits() {
     let invalid = service.prepare(&acme, "SELECT x FROM events".to_owned());
     assert!(matches!(invalid.await, Err(Refusal::Invalid(_))));
 
-    let rows = service.submit(&acme, names(), None).await;
+    let rows = service.execute(&acme, names()).await;
     assert_eq!(first_column(rows).await.unwrap(), ["order"]);
-    let rows = service.submit(&globex, names(), None).await;
+    let rows = service.execute(&globex, names()).await;
     let refusal = first_column(rows).await.unwrap_err().to_string();
     assert!(refusal.contains("more than 3 rows"), "{refusal}");
 }
@@ -172,7 +175,7 @@ async fn operations_check_rights_without_a_protocol() {
     let reads = [
         service.prepare(&writer, String::new()).await.err(),
         service.execute(&writer, Statement::default()).await.err(),
-        service.submit(&writer, names(), None).await.err(),
+        service.facets(&writer, &Default::default()).await.err(),
         service.analyze(&writer, &request).await.err(),
         service.lookup(&writer, Lookup::Trace, "a").await.err(),
         service.subscriptions(&writer).await.err(),
@@ -204,12 +207,12 @@ async fn operations_check_rights_without_a_protocol() {
     assert_eq!(administration.to_vec(), vec![denied(Denial::AllTenants); 5]);
 
     // A connection that holds its caller loses access with the key.
-    assert!(service.submit(&reader, names(), None).await.is_ok());
+    assert!(service.execute(&reader, names()).await.is_ok());
     owner
         .revoke_key(RevokeKeyRequest { id: key })
         .await
         .unwrap();
-    let revoked = service.submit(&reader, names(), None).await;
+    let revoked = service.execute(&reader, names()).await;
     assert_eq!(revoked.err(), denied(Denial::Revoked));
     assert_eq!(reader.ended().await, Denial::Revoked);
 }

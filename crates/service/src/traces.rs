@@ -6,8 +6,9 @@ pub mod spans;
 use bytes::Bytes;
 use serde::Serialize;
 use watershed_access::{Caller, Refusal};
+use watershed_reports::services::{self, Report};
+use watershed_reports::whole;
 use watershed_schema::Column;
-use watershed_traces::figures::{self, Report};
 use watershed_traces::list::{Listing, Sort};
 use watershed_traces::map::{Map, Sample};
 use watershed_traces::{Scope, tree};
@@ -31,7 +32,7 @@ impl Service {
     /// The figures by service, or by operation if the scope names a service, as JSON.
     pub async fn service_figures(&self, caller: &Caller, scope: Scope) -> Result<Bytes, Refusal> {
         let mut reading = Reading::new(self, caller);
-        let bins = reading.table(Some(figures::sql(&scope))).await?;
+        let bins = reading.table(Some(services::sql(&scope))).await?;
         reading.respond(move || json(&Report::of(&scope, &bins).map_err(refusal)?))
     }
 
@@ -53,14 +54,18 @@ impl Service {
         reading.respond(move || encode(sample.map(&spans)))
     }
 
-    /// The newest or slowest traces, as JSON.
+    /// The newest or slowest traces, as JSON. If `is_whole`, different events may meet the terms of the search.
     pub async fn trace_list(
         &self,
         caller: &Caller,
-        scope: Scope,
+        mut scope: Scope,
+        is_whole: bool,
         sort: Sort,
         limit: Option<u32>,
     ) -> Result<Bytes, Refusal> {
+        if is_whole {
+            scope = whole::traces(scope).map_err(|error| Refusal::Invalid(error.to_string()))?;
+        }
         let listing = Listing::new(scope, sort, limit).map_err(refusal)?;
         let mut reading = Reading::new(self, caller);
         let picked = reading.table(Some(listing.pick_sql())).await?;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::scope::{FAILED, literal};
+use crate::scope::literal;
 use crate::span::UNKNOWN_SERVICE;
 use crate::{Error, Scope};
 
@@ -64,8 +64,8 @@ fn has_tag(key: &str, value: &str) -> String {
     let text = literal(value);
     let has = |column: &str, path: &str| format!("json_has({column}, {}, {text})", literal(path));
     match (key, value) {
-        ("error", "true") => FAILED.to_owned(),
-        ("error", "false") => format!("NOT {FAILED}"),
+        ("error", "true") => "is_error".to_owned(),
+        ("error", "false") => "NOT is_error".to_owned(),
         ("span.kind", _) => format!("span_kind = {text}"),
         ("otel.status_code", "OK") => "status_code = 1".to_owned(),
         ("otel.status_code", "ERROR") => "status_code = 2".to_owned(),

@@ -4,7 +4,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Table;
-use crate::scope::FAILED;
 use crate::table::Row;
 
 /// The kind of a span, or of another event.
@@ -61,20 +60,25 @@ pub struct Link {
     pub span_id: String,
 }
 
+impl Link {
+    /// Reads a span's `data.links`. Other sources than OTLP can store anything there; that is not a link.
+    #[must_use]
+    pub fn all(json: Option<&str>) -> Vec<Self> {
+        let links = json.and_then(|json| serde_json::from_str(json).ok());
+        let mut links: Vec<Self> = links.unwrap_or_default();
+        links.retain(|link| !link.trace_id.is_empty());
+        links
+    }
+}
+
 /// Keeps sums and differences of times far from overflow: 9 000 years.
 const TIME_US_MAX: i64 = 1 << 58;
 
 impl<'a> Event<'a> {
     /// The columns that [`Event::all`] reads, except span events and links.
-    pub(crate) fn columns() -> String {
-        format!(
-            "trace_id AS _trace, span_id AS _span, parent_id AS _parent, service_name AS _service, \
-             CASE WHEN event_type = 'trace' THEN json_get(data, 'kind') WHEN event_type = 'replay' \
-             THEN 'replay' ELSE 'event' END AS _kind, CAST(timestamp AS BIGINT) AS _start, \
-             duration_ms AS _duration, CASE WHEN event_type = 'trace' THEN {FAILED} \
-             ELSE outcome = 'error' OR log_level IN ('error', 'fatal') END AS _failed"
-        )
-    }
+    pub(crate) const COLUMNS: &'static str = "trace_id AS _trace, span_id AS _span, parent_id AS _parent, \
+        service_name AS _service, CASE WHEN event_type = 'replay' THEN 'replay' ELSE span_kind END AS _kind, \
+        CAST(timestamp AS BIGINT) AS _start, duration_ms AS _duration, is_error AS _failed";
 
     /// The events in the result of a statement of this crate.
     #[must_use]
@@ -87,13 +91,13 @@ impl<'a> Event<'a> {
         let duration_us = (row.float("_duration").unwrap_or_default() * 1000.0).round() as i64;
         Self {
             kind: match row.text("_kind") {
-                Some("2") => Kind::Server,
-                Some("3") => Kind::Client,
-                Some("4") => Kind::Producer,
-                Some("5") => Kind::Consumer,
+                Some("server") => Kind::Server,
+                Some("client") => Kind::Client,
+                Some("producer") => Kind::Producer,
+                Some("consumer") => Kind::Consumer,
                 Some("replay") => Kind::Replay,
-                Some("event") => Kind::Event,
-                _ => Kind::Internal,
+                None => Kind::Event,
+                Some(_) => Kind::Internal,
             },
             trace_id: row.text("_trace").unwrap_or_default(),
             span_id: row.text("_span"),
@@ -108,11 +112,7 @@ impl<'a> Event<'a> {
         }
     }
 
-    /// Other sources than OTLP can store anything under `links`; that is not a link.
     pub(crate) fn links(&self) -> Vec<Link> {
-        let links = self.links.and_then(|json| serde_json::from_str(json).ok());
-        let mut links: Vec<Link> = links.unwrap_or_default();
-        links.retain(|link| !link.trace_id.is_empty());
-        links
+        Link::all(self.links)
     }
 }

@@ -1,4 +1,4 @@
-//! The definitions of service figures, the service map, the trace list and the trace tree.
+//! The arithmetic of spans: tallies of requests, the service map, the trace list and the trace tree.
 //!
 //! **Invariant:** nothing here runs a query. Each definition is a SQL statement and a function of
 //! its result, so the server and the command line give the same answers.
@@ -6,7 +6,6 @@
 mod criteria;
 mod error;
 mod event;
-pub mod figures;
 pub mod list;
 pub mod map;
 mod parents;
@@ -20,6 +19,6 @@ pub mod tree;
 pub use criteria::Criteria;
 pub use error::Error;
 pub use event::{Event, Kind};
-pub use scope::Scope;
+pub use scope::{Scope, literal, span_kind, span_weight, time};
 pub use table::Table;
-pub use tallies::{Spans, Tallies};
+pub use tallies::{BIN_SQL, Bins, Figures, Requests, Tallies, Tally};

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::scope::{FAILED, HOUR_US, literal, spans_between, time};
+use crate::scope::{HOUR_US, literal, spans_between, time};
 use crate::span::{Detail, Span};
 use crate::tree::Tree;
 use crate::{Error, Event, Scope, Table};
@@ -120,7 +120,7 @@ impl Listing {
         });
         Some(format!(
             "SELECT trace_id, {}, bool_or(parent_id IS NULL) AS has_root, count(*) AS spans, \
-             sum(CAST({FAILED} AS BIGINT)) AS failed, max(duration_ms) AS longest, \
+             sum(CAST(is_error AS BIGINT)) AS failed, max(duration_ms) AS longest, \
              min(CAST(timestamp AS BIGINT)) AS start_us, \
              max(CAST(timestamp AS BIGINT) + greatest(duration_ms, 0) * 1000) AS end_us \
              FROM {spans} GROUP BY trace_id",
@@ -170,7 +170,7 @@ impl Listing {
             is_read
         });
         let spans = self.spans_of(doubtful.map(|trace| trace.trace_id.as_str()))?;
-        Some(format!("SELECT {} FROM {spans}", Event::columns()))
+        Some(format!("SELECT {} FROM {spans}", Event::COLUMNS))
     }
 
     /// Corrects the rows with the result of [`Listing::skew_sql`], and sorts them.

@@ -1,4 +1,4 @@
-//! The calls between services, and from services to databases.
+//! The calls between services, and from services to databases and outside hosts.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,6 @@ use schemars::JsonSchema;
 use serde::Serialize;
 
 use crate::parents::Spans;
-use crate::scope::weight;
 use crate::{Event, Kind, Scope, Table};
 
 /// Above this number of spans, whole traces are sampled by the end of their id.
@@ -21,9 +20,11 @@ pub enum Via {
     Request,
     Message,
     Database,
+    /// A call to a host that sends no spans.
+    Host,
 }
 
-/// The calls from a service to another, or to a database system.
+/// The calls from a service to another, to a database system or to an outside host.
 #[derive(Debug, Serialize, JsonSchema)]
 #[schemars(rename = "ServiceCalls")]
 pub struct Calls {
@@ -34,7 +35,7 @@ pub struct Calls {
     pub errors: f64,
 }
 
-/// One call. For a database, both spans are that of the client.
+/// One call. For a database or a host, both spans are that of the client.
 pub(crate) struct Call<'a, 'e> {
     pub(crate) from: &'a str,
     pub(crate) to: &'a str,
@@ -98,11 +99,16 @@ impl Sample {
                 format!("right({id}, 4) <= '{last}'")
             })
         };
+        // Without the callee's spans, every service would look like an outside host.
+        let has_callees =
+            scope.search.is_empty() && scope.service.is_empty() && scope.namespace.is_empty();
         format!(
-            "SELECT {}, db_system, CASE WHEN data LIKE '%th:%' THEN json_get(data, 'trace_state') END AS trace_state, {own} AS is_sampled, \
+            "SELECT {}, db_system, sample_weight, {own} AS is_sampled, \
+             CASE WHEN {has_callees} AND db_system IS NULL AND msg_system IS NULL \
+             THEN left(coalesce(nullif(split_part(http_url, '/', 3), ''), http_host), 300) END AS host, \
              CASE WHEN msg_operation IS NOT NULL THEN json_get(data, 'links') END AS _links \
              FROM events WHERE {} AND ({own} OR CASE WHEN msg_operation IS NOT NULL THEN {} END) LIMIT {}",
-            Event::columns(),
+            Event::COLUMNS,
             scope.condition(),
             within("json_get(data, 'links.0.trace_id')"),
             3 * SPANS_MAX,
@@ -120,7 +126,8 @@ impl Sample {
     pub(crate) fn each_call<'a>(self, table: &'a Table, mut take: impl FnMut(Call<'a, '_>)) {
         let events = Event::all(table);
         let spans = Spans::of(&events);
-        for (span, row) in events.iter().zip(table.rows()) {
+        let hosts = outside_hosts(table, &events, &spans);
+        for ((span, row), host) in events.iter().zip(table.rows()).zip(hosts) {
             let Some(service) = span.service else {
                 continue;
             };
@@ -144,8 +151,10 @@ impl Sample {
             });
             let database = row.text("db_system").filter(|_| is_sampled);
             let database = database.map(|system| (span, service, system, Via::Database));
-            let weight = weight(row.text("trace_state")) / self.share();
-            for (caller, from, to, via) in calls.chain(database) {
+            let host = host.filter(|_| is_sampled);
+            let host = host.map(|host| (span, service, host, Via::Host));
+            let weight = row.float("sample_weight").unwrap_or(1.0) / self.share();
+            for (caller, from, to, via) in calls.chain(database).chain(host) {
                 take(Call {
                     from,
                     to,
@@ -190,4 +199,31 @@ impl Sample {
             share: self.share(),
         }
     }
+}
+
+/// For each span, the host that it calls, if it is the innermost client span and no service answers there.
+fn outside_hosts<'a, 'e>(
+    table: &'a Table,
+    events: &[Event<'e>],
+    spans: &Spans<'e>,
+) -> Vec<Option<&'a str>> {
+    let hosts = events.iter().zip(table.rows()).map(|(span, row)| {
+        let authority = row.text("host").filter(|_| span.kind == Kind::Client)?;
+        authority.split(['?', '#']).next()?.rsplit('@').next()
+    });
+    let (all, mut of_services) = (Vec::from_iter(hosts), BTreeSet::new());
+    let mut outside = all.clone();
+    for span in events {
+        let Some(parent) = spans.parent(span) else {
+            continue;
+        };
+        let is_answer = span.kind == Kind::Server || span.service != events[parent].service;
+        of_services.extend(all[parent].filter(|_| is_answer));
+        outside[parent].take_if(|_| span.kind == Kind::Client);
+    }
+    let is_outside = |host: &&str| !of_services.contains(host);
+    outside
+        .into_iter()
+        .map(|host| host.filter(is_outside))
+        .collect()
 }

@@ -6,10 +6,6 @@ use serde_json::Value;
 
 use crate::Error;
 
-/// A failed span. The second part is for rows whose outcome was stored without regard to a 5xx.
-pub(crate) const FAILED: &str =
-    "coalesce(outcome = 'error' OR coalesce(status_code, 0) = 0 AND http_status >= 500, false)";
-
 pub(crate) const HOUR_US: i64 = 3_600_000_000;
 
 /// The spans that a request covers. An empty text does not filter.
@@ -21,9 +17,10 @@ pub struct Scope {
     pub namespace: String,
     pub environment: String,
     /// Further conditions, in SQL.
-    pub(crate) conditions: Vec<String>,
-    pub(crate) from_us: i64,
-    pub(crate) to_us: i64,
+    pub conditions: Vec<String>,
+    /// Inclusive, as is the end.
+    pub from_us: i64,
+    pub to_us: i64,
 }
 
 impl Scope {
@@ -58,7 +55,9 @@ impl Scope {
         }
     }
 
-    pub(crate) fn condition(&self) -> String {
+    /// The SQL condition for its spans.
+    #[must_use]
+    pub fn condition(&self) -> String {
         let mut conditions = vec![spans_between(self.from_us, self.to_us)];
         for (column, value) in [
             ("service_name", &self.service),
@@ -84,12 +83,15 @@ pub(crate) fn spans_between(from_us: i64, to_us: i64) -> String {
     format!("event_type = 'trace' AND timestamp >= '{from}' AND timestamp <= '{to}'")
 }
 
-pub(crate) fn literal(text: &str) -> String {
+/// A text in SQL.
+#[must_use]
+pub fn literal(text: &str) -> String {
     format!("'{}'", text.replace('\'', "''"))
 }
 
 /// RFC 3339 in UTC.
-pub(crate) fn time(at_us: i64) -> String {
+#[must_use]
+pub fn time(at_us: i64) -> String {
     DateTime::from_timestamp_micros(at_us).map_or_else(String::new, |at| {
         at.to_rfc3339_opts(SecondsFormat::AutoSi, true)
     })
@@ -99,10 +101,38 @@ pub(crate) fn millis(us: i64) -> f64 {
     us as f64 / 1000.0
 }
 
-/// The number of spans that a sampled one represents. The threshold in OpenTelemetry's entry of
-/// the trace state is the share that was dropped, as the hexadecimal digits after the point.
-pub(crate) fn weight(trace_state: Option<&str>) -> f64 {
-    let mut entries = trace_state.unwrap_or_default().split(',');
+/// The members of a span's `data` that its figures need.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Data {
+    kind: Value,
+    trace_state: Value,
+}
+
+/// OTLP's number of the kind in a span's `data`. An unknown kind is 0.
+#[must_use]
+pub fn span_kind(data: &str) -> u8 {
+    // OTLP ingest writes the kind first.
+    if let Some([digit @ b'0'..=b'5', b',' | b'}', ..]) =
+        data.as_bytes().strip_prefix(br#"{"kind":"#)
+    {
+        return digit - b'0';
+    }
+    let Data { kind, .. } = serde_json::from_str(data).unwrap_or_default();
+    let kind = (kind.as_u64()).or_else(|| kind.as_str()?.parse().ok());
+    let kind = kind.and_then(|kind| u8::try_from(kind).ok());
+    kind.filter(|kind| *kind <= 5).unwrap_or(0)
+}
+
+/// The number of spans that the one with this `data` represents. The threshold in OpenTelemetry's
+/// entry of the trace state is the share that was dropped, as the hexadecimal digits after the point.
+#[must_use]
+pub fn span_weight(data: &str) -> f64 {
+    if !data.contains("th:") {
+        return 1.0;
+    }
+    let Data { trace_state, .. } = serde_json::from_str(data).unwrap_or_default();
+    let mut entries = trace_state.as_str().unwrap_or_default().split(',');
     let own = entries.find_map(|entry| entry.trim().strip_prefix("ot="));
     let threshold = own.and_then(|own| own.split(';').find_map(|part| part.strip_prefix("th:")));
     let weight = threshold
@@ -114,28 +144,24 @@ pub(crate) fn weight(trace_state: Option<&str>) -> f64 {
     weight.unwrap_or(1.0)
 }
 
-/// The kind and the weight in a span's `data`, if that kind is wanted. An unknown kind is 0.
-pub(crate) fn kind_and_weight(data: &str, is_wanted: impl Fn(u8) -> bool) -> Option<(u8, f64)> {
-    #[derive(Default, Deserialize)]
-    #[serde(default)]
-    struct Data {
-        kind: Value,
-        trace_state: Value,
-    }
-    // OTLP ingest writes the kind first, and mostly little else.
-    if let Some([digit @ b'0'..=b'5', b',' | b'}', rest @ ..]) =
-        data.as_bytes().strip_prefix(br#"{"kind":"#)
-    {
-        let kind = Some(digit - b'0').filter(|kind| is_wanted(*kind))?;
-        if rest.is_empty() || !data.contains("th:") {
-            return Some((kind, 1.0));
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn start_of_the_data_tells_the_same_as_all_of_it() {
+        for (text, kind) in [("0", 0), ("2", 2), ("5", 5), ("25", 0), ("\"2\"", 2)] {
+            for rest in ["", r#","a":"path:1""#, r#","trace_state":"ot=th:c""#] {
+                let weight = if rest.contains("ot=") { 4.0 } else { 1.0 };
+                for start in ["", " "] {
+                    let data = format!(r#"{{{start}"kind":{text}{rest}}}"#);
+                    assert_eq!(
+                        (span_kind(&data), span_weight(&data)),
+                        (kind, weight),
+                        "{data}"
+                    );
+                }
+            }
         }
     }
-    let data: Data = serde_json::from_str(data).unwrap_or_default();
-    let kind = (data.kind.as_u64()).or_else(|| data.kind.as_str()?.parse().ok());
-    let kind = kind
-        .and_then(|kind| u8::try_from(kind).ok())
-        .filter(|kind| *kind <= 5)
-        .unwrap_or(0);
-    is_wanted(kind).then(|| (kind, weight(data.trace_state.as_str())))
 }

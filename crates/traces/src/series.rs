@@ -4,7 +4,7 @@ use arrow::array::{Array as _, AsArray as _};
 use arrow::datatypes::{Float64Type, Int64Type};
 
 use crate::map::{Sample, Via};
-use crate::scope::{FAILED, kind_and_weight};
+use crate::scope::{span_kind, span_weight};
 use crate::tallies::text;
 use crate::{Scope, Table};
 
@@ -29,6 +29,8 @@ pub const KINDS: [&str; 6] = [
 pub enum Subject {
     /// All spans, by operation.
     Operations,
+    /// The spans with `is_request`, by operation.
+    Requests,
     /// The calls of the service map, with the duration that the callee measured.
     Calls,
     /// Those that failed.
@@ -63,7 +65,9 @@ const fn family(
 
 /// All computed metrics.
 #[rustfmt::skip]
-pub const FAMILIES: [Family; 6] = [
+pub const FAMILIES: [Family; 8] = [
+    family("traces_service_requests_total", false, Subject::Requests, "Requests by service and operation"),
+    family("traces_service_request_duration_seconds", true, Subject::Requests, "Duration of requests"),
     family("traces_spanmetrics_calls_total", false, Subject::Operations, "Spans by service and operation"),
     family("traces_spanmetrics_latency", true, Subject::Operations, "Duration of spans"),
     family("traces_service_graph_request_total", false, Subject::Calls, "Calls between services"),
@@ -93,9 +97,13 @@ impl Family {
         } else {
             "CAST(0 AS DOUBLE)"
         };
+        let requests = match self.subject {
+            Subject::Requests => " AND is_request AND service_name IS NOT NULL",
+            _ => "",
+        };
         format!(
-            "SELECT service_name, event_name, data, {FAILED} AS is_failed, status_code, \
-             CAST(timestamp AS BIGINT) AS start_us, {duration} AS ms FROM events WHERE {}",
+            "SELECT service_name, event_name, data, is_error, status_code, \
+             CAST(timestamp AS BIGINT) AS start_us, {duration} AS ms FROM events WHERE {}{requests}",
             scope.condition()
         )
     }
@@ -116,12 +124,12 @@ impl Family {
                 batch.column(6).as_primitive::<Float64Type>(),
             );
             for row in 0..batch.num_rows() {
-                let found = kind_and_weight(text(data, row).unwrap_or("{}"), |kind| {
-                    kinds[usize::from(kind)]
-                });
-                let Some((kind, weight)) = found else {
+                let data = text(data, row).unwrap_or_default();
+                let kind = span_kind(data);
+                if !kinds[usize::from(kind)] {
                     continue;
-                };
+                }
+                let weight = span_weight(data);
                 let status = match (
                     failures.value(row),
                     codes.is_valid(row) && codes.value(row) == 1,
@@ -177,6 +185,7 @@ impl Family {
                 Via::Request => "",
                 Via::Message => "messaging_system",
                 Via::Database => "database",
+                Via::Host => "virtual_node",
             };
             take(Observed {
                 labels: &[

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::Table;
-use crate::scope::{FAILED, Scope};
+use crate::scope::Scope;
 
 /// OpenTelemetry's name for a service that has none.
 pub const UNKNOWN_SERVICE: &str = "unknown_service";
@@ -46,7 +46,7 @@ impl Span {
         };
         format!(
             "trace_id, span_id, parent_id, event_name, service_name, timestamp_ns, duration_ms, \
-             CAST(timestamp AS BIGINT) AS start_us, status_code, {FAILED} AS failed{json}"
+             CAST(timestamp AS BIGINT) AS start_us, status_code, is_error AS failed{json}"
         )
     }
 

@@ -35,6 +35,12 @@ impl Table {
         self.batches.iter().map(RecordBatch::num_rows).sum()
     }
 
+    /// The first text in a column.
+    #[must_use]
+    pub fn text(&self, column: &str) -> Option<&str> {
+        self.rows().find_map(|row| row.text(column))
+    }
+
     pub(crate) fn batches(&self) -> &[RecordBatch] {
         &self.batches
     }

@@ -5,34 +5,65 @@
 use std::collections::HashMap;
 
 use arrow::array::{Array as _, BooleanArray, Float64Array, Int64Array, StringArray};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-
-use crate::scope::kind_and_weight;
 
 /// Durations in one bin differ by at most 2%.
 const BINS_PER_E: f64 = 51.0;
+/// SQL for the bin of a span.
+pub const BIN_SQL: &str = "floor(ln(abs(duration_ms) + 1e-9) * 51)";
 /// Weights are whole multiples of its inverse, so that their sums do not depend on the order.
 const WEIGHT_ONE: u32 = 1 << 20;
 /// The memory of a group besides its name and its lists.
 const GROUP_BYTES: usize = 256;
 
 /// The columns that [`Tallies::add`] reads.
-pub struct Spans<'a> {
+pub struct Requests<'a> {
     /// The name, namespace and environment of each span's group.
     pub group: [&'a StringArray; 3],
     pub step: &'a Int64Array,
     pub duration_ms: &'a Float64Array,
     pub is_failed: &'a BooleanArray,
-    pub is_root: &'a BooleanArray,
-    pub data: &'a StringArray,
+    /// Null leaves a span out.
+    pub weight: &'a Float64Array,
 }
 
-/// The requests among some spans.
+/// The columns that [`Tallies::add_bins`] reads. Each row has spans of one value of [`BIN_SQL`].
+pub struct Bins<'a> {
+    /// The wanted percentile, which is the same in all rows.
+    pub percent: &'a Float64Array,
+    pub weight: &'a Float64Array,
+    pub spans: &'a Float64Array,
+    pub shortest_ms: &'a Float64Array,
+    pub longest_ms: &'a Float64Array,
+}
+
+/// The figures of some requests. Counts include those that sampling has dropped.
+#[derive(Clone, Debug, Default, Serialize, JsonSchema)]
+pub struct Figures {
+    pub requests: f64,
+    pub errors: f64,
+    /// The stored spans that the figures come from.
+    pub spans: i64,
+    /// Requests per minute.
+    pub per_minute: f64,
+    /// The share of the requests that failed. Null without requests, as are the durations.
+    pub error_rate: Option<f64>,
+    /// The median duration. Percentiles are accurate to 2%.
+    pub p50_ms: Option<f64>,
+    pub p95_ms: Option<f64>,
+    pub p99_ms: Option<f64>,
+    pub max_ms: Option<f64>,
+}
+
+/// Some requests.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Tallies {
-    pub(crate) groups: Vec<([Option<String>; 3], Tally)>,
+    pub groups: Vec<([Option<String>; 3], Tally)>,
     /// All groups together, by step.
-    pub(crate) steps: Vec<(i64, Tally)>,
+    pub steps: Vec<(i64, Tally)>,
+    #[serde(default)]
+    percent: f64,
     /// The position in `groups` of each encoded name.
     #[serde(skip)]
     positions: HashMap<Vec<u8>, usize>,
@@ -42,41 +73,61 @@ pub struct Tallies {
 
 /// Both lists are ordered by their numbers.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Tally {
-    pub(crate) counts: Vec<(i64, Counts)>,
-    pub(crate) bins: Vec<(i64, Bin)>,
+pub struct Tally {
+    counts: Vec<(i64, Counts)>,
+    bins: Vec<(i64, Bin)>,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Counts {
+struct Counts {
     requests: u128,
     errors: u128,
-    pub(crate) spans: i64,
+    spans: i64,
 }
 
 /// Requests of similar duration.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Bin {
-    pub(crate) weight: u128,
-    pub(crate) spans: i64,
-    pub(crate) shortest_ms: f64,
-    pub(crate) longest_ms: f64,
+struct Bin {
+    weight: u128,
+    spans: i64,
+    shortest_ms: f64,
+    longest_ms: f64,
 }
 
 impl Counts {
-    pub(crate) fn add(&mut self, other: Self) {
+    fn add(&mut self, other: Self) {
         self.requests += other.requests;
         self.errors += other.errors;
         self.spans += other.spans;
     }
 
     /// Requests and errors, with those that sampling has dropped.
-    pub(crate) fn weighted(self) -> [f64; 2] {
+    fn weighted(self) -> [f64; 2] {
         [self.requests, self.errors].map(|count| count as f64 / f64::from(WEIGHT_ONE))
     }
 }
 
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "weights and counts are positive, and the casts saturate"
+)]
 impl Bin {
+    fn new(weight: f64, spans: f64, shortest_ms: f64, longest_ms: f64) -> Self {
+        Self {
+            weight: (weight * f64::from(WEIGHT_ONE)) as u128,
+            spans: spans as i64,
+            shortest_ms,
+            longest_ms,
+        }
+    }
+
+    /// With its number, unless it has no finite duration.
+    fn numbered(self) -> Option<(i64, Self)> {
+        let number = ((self.shortest_ms.abs() + 1e-9).ln() * BINS_PER_E).floor() as i64;
+        (self.shortest_ms.is_finite() && self.longest_ms.is_finite()).then_some((number, self))
+    }
+
     fn add(&mut self, other: Self) {
         if self.spans == 0 {
             *self = other;
@@ -107,6 +158,55 @@ fn entry<'a, T: Default>(list: &'a mut Vec<(i64, T)>, number: i64, bytes: &mut u
 }
 
 impl Tally {
+    fn total(&self) -> Counts {
+        let mut total = Counts::default();
+        self.counts
+            .iter()
+            .for_each(|(_, counts)| total.add(*counts));
+        total
+    }
+
+    /// The requests and the errors of a step.
+    #[must_use]
+    pub fn of_step(&self, step: i64) -> [f64; 2] {
+        let found = self.counts.binary_search_by_key(&step, |(step, _)| *step);
+        found.map_or([0.0; 2], |at| self.counts[at].1.weighted())
+    }
+
+    /// The figures of all steps, which cover this time.
+    #[must_use]
+    pub fn figures(&self, over_us: i64) -> Figures {
+        let total = self.total();
+        let [requests, errors] = total.weighted();
+        Figures {
+            requests,
+            errors,
+            spans: total.spans,
+            per_minute: requests * 60e6 / over_us.max(1) as f64,
+            error_rate: (requests > 0.0).then(|| errors / requests),
+            p50_ms: self.percentile(50.0),
+            p95_ms: self.percentile(95.0),
+            p99_ms: self.percentile(99.0),
+            max_ms: self.bins.last().map(|(_, bin)| bin.longest_ms),
+        }
+    }
+
+    /// The nearest rank. The spans of a bin are taken to be evenly spaced.
+    fn percentile(&self, percent: f64) -> Option<f64> {
+        let all: u128 = self.bins.iter().map(|(_, bin)| bin.weight).sum();
+        let mut rest = all as f64 * percent / 100.0;
+        for (_, bin) in &self.bins {
+            let weight = bin.weight as f64;
+            if rest <= weight {
+                let rank = (rest * bin.spans as f64 / weight).ceil() - 1.0;
+                let share = (rank / (bin.spans - 1).max(1) as f64).clamp(0.0, 1.0);
+                return Some(bin.shortest_ms + share * (bin.longest_ms - bin.shortest_ms));
+            }
+            rest -= weight;
+        }
+        self.bins.last().map(|(_, bin)| bin.longest_ms)
+    }
+
     fn add(&mut self, counts: &[(i64, Counts)], bins: &[(i64, Bin)], bytes: &mut usize) {
         for (step, counts) in counts {
             entry(&mut self.counts, *step, bytes).add(*counts);
@@ -121,44 +221,29 @@ pub(crate) fn text(texts: &StringArray, row: usize) -> Option<&str> {
     texts.is_valid(row).then(|| texts.value(row))
 }
 
-/// The weight of a span if it is a request: a server span, a consumer span, or one without a parent.
-fn request_weight(data: &str, is_root: bool) -> Option<f64> {
-    kind_and_weight(data, |kind| is_root || matches!(kind, 2 | 5)).map(|(_, weight)| weight)
+/// NaN for null.
+fn number(numbers: &Float64Array, row: usize) -> f64 {
+    if numbers.is_valid(row) {
+        numbers.value(row)
+    } else {
+        f64::NAN
+    }
 }
 
 impl Tallies {
-    /// Counts the requests among the spans.
-    #[expect(
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss,
-        reason = "a weight is 1 to 2^56, and a logarithm is small"
-    )]
-    pub fn add(&mut self, spans: &Spans<'_>) {
+    /// Counts requests.
+    pub fn add(&mut self, spans: &Requests<'_>) {
         let mut key = Vec::new();
-        let is = |flags: &BooleanArray, row| flags.is_valid(row) && flags.value(row);
-        for row in 0..spans.step.len() {
-            let data = text(spans.data, row).unwrap_or("{}");
-            let Some(weight) = request_weight(data, is(spans.is_root, row)) else {
-                continue;
-            };
-            let weight = (weight * f64::from(WEIGHT_ONE)) as u128;
+        for row in (0..spans.step.len()).filter(|row| spans.weight.is_valid(*row)) {
+            let ms = number(spans.duration_ms, row);
+            let bin = Bin::new(spans.weight.value(row), 1.0, ms, ms);
+            let is_failed = spans.is_failed.is_valid(row) && spans.is_failed.value(row);
             let counts = Counts {
-                requests: weight,
-                errors: if is(spans.is_failed, row) { weight } else { 0 },
+                requests: bin.weight,
+                errors: if is_failed { bin.weight } else { 0 },
                 spans: 1,
             };
-            let ms = spans.duration_ms.value(row);
-            let bin = (spans.duration_ms.is_valid(row) && ms.is_finite()).then(|| {
-                let number = ((ms.abs() + 1e-9).ln() * BINS_PER_E).floor() as i64;
-                let bin = Bin {
-                    weight,
-                    spans: 1,
-                    shortest_ms: ms,
-                    longest_ms: ms,
-                };
-                (number, bin)
-            });
-            let step = spans.step.value(row);
+            let (step, bin) = (spans.step.value(row), bin.numbered());
             let group = self.position(spans.group.map(|names| text(names, row)), &mut key);
             let (counts, bytes) = ([(step, counts)], &mut self.bytes);
             self.groups[group].1.add(&counts, bin.as_slice(), bytes);
@@ -166,8 +251,27 @@ impl Tallies {
         }
     }
 
+    /// Adds durations for [`Self::percentile`].
+    pub fn add_bins(&mut self, bins: &Bins<'_>) {
+        for row in 0..bins.percent.len() {
+            let [weight, spans, shortest_ms, longest_ms] =
+                [bins.weight, bins.spans, bins.shortest_ms, bins.longest_ms]
+                    .map(|all| number(all, row));
+            let bin = Bin::new(weight, spans, shortest_ms, longest_ms).numbered();
+            entry(&mut self.steps, 0, &mut self.bytes).add(&[], bin.as_slice(), &mut self.bytes);
+            self.percent = bins.percent.value(row);
+        }
+    }
+
+    /// The percentile that the bins were added for.
+    #[must_use]
+    pub fn percentile(&self) -> Option<f64> {
+        self.steps.first()?.1.percentile(self.percent)
+    }
+
     /// Adds the tallies of other spans.
     pub fn merge(&mut self, other: &Self) {
+        self.percent = self.percent.max(other.percent);
         for (names, tally) in &other.groups {
             let group = self.position(names.each_ref().map(Option::as_deref), &mut Vec::new());
             (self.groups[group].1).add(&tally.counts, &tally.bins, &mut self.bytes);
@@ -199,26 +303,5 @@ impl Tallies {
         let names = names.map(|name| name.map(str::to_owned));
         self.groups.push((names, Tally::default()));
         self.groups.len() - 1
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn start_of_the_data_tells_the_same_as_all_of_it() {
-        for kind in ["0", "1", "2", "3", "4", "5", "25", "\"2\""] {
-            for rest in ["", r#","a":"path:1""#, r#","trace_state":"ot=th:c""#] {
-                for is_root in [false, true] {
-                    let is_request = is_root || ["2", "5", "\"2\""].contains(&kind);
-                    let weight = is_request.then_some(if rest.contains("ot=") { 4.0 } else { 1.0 });
-                    for start in ["", " "] {
-                        let data = format!(r#"{{{start}"kind":{kind}{rest}}}"#);
-                        assert_eq!(request_weight(&data, is_root), weight, "{data}");
-                    }
-                }
-            }
-        }
     }
 }

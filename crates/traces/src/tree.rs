@@ -33,7 +33,7 @@ pub fn sql(trace_id: &str, columns: &str) -> String {
          CASE WHEN event_type = 'trace' THEN json_get(data, 'links') END AS _links, \
          (event_type = 'tail' AND log_message IS NULL AND error_message IS NULL) AS _part \
          FROM events WHERE trace_id IN ({ids}) LIMIT {}",
-        Event::columns(),
+        Event::COLUMNS,
         EVENTS_MAX + 1
     )
 }

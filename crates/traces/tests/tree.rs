@@ -53,6 +53,28 @@ fn parallel_work_is_not_critical_and_counts_once() {
 }
 
 #[test]
+fn critical_path_crosses_a_queue_if_the_job_outlasts_the_request() {
+    let critical = |job_end| {
+        let tree = Tree::of(&[
+            span("api", "1", Kind::Server, [0, 60]),
+            span("api", "2<1", Kind::Producer, [5, 10]),
+            span("worker", "3<2", Kind::Consumer, [20, job_end]),
+            span("worker", "4<3", Kind::Client, [30, job_end - 10]),
+        ]);
+        each(&tree, |row| row.critical.concat())
+    };
+    let job = vec![3_990.0, 4_000.0, 20.0, 30.0];
+    assert_eq!(
+        critical(4_000),
+        [vec![0.0, 5.0], vec![5.0, 10.0], job, vec![30.0, 3_990.0]]
+    );
+    assert_eq!(
+        critical(50),
+        [vec![10.0, 60.0, 0.0, 5.0], vec![5.0, 10.0], vec![], vec![]]
+    );
+}
+
+#[test]
 fn skewed_servers_move_into_their_client_with_what_they_did() {
     for ahead in [120_000, -120_000] {
         let tree = Tree::of(&[
@@ -130,8 +152,27 @@ fn any_parents_keep_every_span_and_a_critical_path_that_covers_the_root() {
         );
         let root = &tree.rows[tree.summary.root.unwrap()];
         let parts = tree.rows.iter().flat_map(|row| &row.critical);
-        let covered: f64 = parts.map(|[from, to]| to - from).sum();
-        assert_eq!(covered, root.end_ms - root.start_ms, "{ids:?}");
+        let mut parts = Vec::from_iter(parts);
+        parts.sort_by(|one, other| one[0].total_cmp(&other[0]));
+        assert!(
+            parts.windows(2).all(|pair| pair[0][1] <= pair[1][0]),
+            "{ids:?}"
+        );
+        let below = tree.rows[tree.summary.root.unwrap() + 1..].iter();
+        let jobs = below
+            .take_while(|row| row.depth > 0)
+            .filter(|row| row.kind == Kind::Consumer);
+        let end_ms = jobs.map(|job| job.end_ms).fold(root.end_ms, f64::max);
+        assert!(
+            parts
+                .iter()
+                .all(|[from, to]| *from >= root.start_ms && *to <= end_ms),
+            "{ids:?}"
+        );
+        if end_ms == root.end_ms {
+            let covered: f64 = parts.iter().map(|[from, to]| to - from).sum();
+            assert_eq!(covered, root.end_ms - root.start_ms, "{ids:?}");
+        }
     }
 }
 

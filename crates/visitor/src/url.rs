@@ -1,4 +1,4 @@
-//! The host and the parameters of a URL. Any text is accepted.
+//! The host, the route and the parameters of a URL. Any text is accepted.
 
 use std::borrow::Cow;
 
@@ -25,6 +25,45 @@ pub fn host(url: &str) -> Option<Cow<'_, str>> {
     } else {
         (!host.is_empty()).then_some(host.into())
     }
+}
+
+/// The path of a URL, or a path, with `:id` in place of each segment that names one record. The path of a
+/// hash router, such as `#/orders`, is a part of it.
+#[must_use]
+pub fn route(url: &str) -> String {
+    let (url, fragment) = url.split_once('#').unwrap_or((url, ""));
+    let [url, fragment] = [url, fragment].map(|part| part.split('?').next().unwrap_or(part));
+    let after_scheme = url
+        .split_once("://")
+        .filter(|(scheme, _)| !scheme.contains('/'));
+    let path = after_scheme.map_or(url, |(_, rest)| {
+        rest.find('/').map_or("/", |at| &rest[at..])
+    });
+    let masked = |path: &str| {
+        let segments =
+            (path.split('/')).map(|segment| if is_id(segment) { ":id" } else { segment });
+        Vec::from_iter(segments).join("/")
+    };
+    match fragment.trim_start_matches('!').starts_with('/') {
+        true => format!("{}#{}", masked(path), masked(fragment)),
+        false => masked(path),
+    }
+}
+
+/// A number, also with a prefix or a slug, a UUID, a hash, a random token or an e-mail address.
+fn is_id(segment: &str) -> bool {
+    let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    let is_random = |word: &str| {
+        let pairs = word.as_bytes().windows(2);
+        let changes = pairs.filter(|pair| pair[0].is_ascii_digit() != pair[1].is_ascii_digit());
+        let is_hex = word.bytes().all(|byte| byte.is_ascii_hexdigit());
+        word.len() >= 8 && !word.contains('%') && changes.count() >= if is_hex { 1 } else { 3 }
+    };
+    let stem = segment.split('.').next().unwrap_or(segment);
+    let mut words = stem.split(['-', '_']);
+    is_number(stem)
+        || words.any(|word| word.len() >= 3 && is_number(word) || is_random(word))
+        || segment.contains('.') && (segment.contains("%40") || segment.find('@') > Some(0))
 }
 
 /// The first value of a parameter in a URL, or in a query that starts with `?`. It is decoded.
@@ -86,6 +125,40 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn route_masks_ids_and_keeps_words() {
+        let ids = "17 TKT-1042 123-green-tea 42.html 550e8400-e29b-41d4-a716-446655440000 64b7f0c2a1d3 \
+            01ARZ3NDEKTSV4RRFFQ69G5FAV cus_N4fx9Q2kLm8 ann@example.com ann%40example.com";
+        for id in ids.split_whitespace() {
+            assert_eq!(route(&format!("/a/{id}/edit")), "/a/:id/edit");
+        }
+        for path in [
+            "/",
+            "/api/v2/oauth2",
+            "/covid-19/utf-8/",
+            "/sha256sum",
+            "/defaced/index.html",
+            "/caf%C3%A9s%C3%A9",
+        ] {
+            assert_eq!(route(path), path);
+        }
+        assert_eq!(route("https://a.test?next=/b/1"), "/");
+        assert_eq!(
+            route("https://a.test/app/?x=1#!/tickets/7?q=a/b"),
+            "/app/#!/tickets/:id"
+        );
+        assert_eq!(route("/docs/7#part/2"), "/docs/:id");
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn route_of_a_route_is_itself(path in "/[-_./@%#!?a-f0-9é]{0,30}") {
+            prop_assert_eq!(route(&route(&path)), route(&path));
+        }
+    }
 
     #[test]
     fn host_drops_everything_else() {

@@ -52,6 +52,9 @@ enum What {
         target: Target,
         #[command(flatten)]
         rows: deletion::Rows,
+        /// With persons: also the rows of their traces that name no person, such as a job's spans and logs.
+        #[arg(long)]
+        traces: bool,
         /// Only count the rows.
         #[arg(long)]
         dry_run: bool,
@@ -78,8 +81,9 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         What::Delete {
             target,
             rows,
+            traces,
             dry_run,
-        } => print_steps(&deletion::run(&target, rows, dry_run).await?),
+        } => print_steps(&deletion::run(&target, rows, traces, dry_run).await?),
         What::Deletions { target } => deletion::list(&target).await,
         What::MoveCatalog {
             warehouse,

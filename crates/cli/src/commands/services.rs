@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Float64Array, RecordBatch, StringArray};
 use clap::Args;
-use watershed_traces::figures::{self, Figures, Group, Report};
-use watershed_traces::{Scope, Table};
+use watershed_reports::services::{self, Group, Report};
+use watershed_traces::{Figures, Scope, Table};
 
 use crate::Target;
 use crate::out::{self, Failure};
@@ -60,7 +60,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         .target
         .connect()
         .await?
-        .query(&figures::sql(&scope))
+        .query(&services::sql(&scope))
         .await?;
     let report = Table::new(bins).and_then(|table| Report::of(&scope, &table));
     let report = report.map_err(anyhow::Error::from)?;

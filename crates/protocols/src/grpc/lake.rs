@@ -133,12 +133,17 @@ impl LakeService for Api {
 }
 
 fn many_to_delete(wanted: proto::DeleteManyRequest) -> Result<RowsToDelete, Refusal> {
-    match (wanted.actors.len(), wanted.persons.len()) {
-        (1.., 0) => Ok(RowsToDelete::Actors(wanted.actors)),
-        (0, 1..) => Ok(RowsToDelete::Persons(wanted.persons)),
-        (actors, persons) => Err(Refusal::Invalid(format!(
+    let with_traces = wanted.persons_with_traces;
+    match (wanted.actors.len(), wanted.persons.len(), with_traces.len()) {
+        (1.., 0, 0) => Ok(RowsToDelete::Actors(wanted.actors)),
+        (0, 1.., 0) => Ok(RowsToDelete::Persons(wanted.persons)),
+        (0, 0, 1..) => Ok(RowsToDelete::PersonsWithTraces(with_traces)),
+        (actors, persons, 0) => Err(Refusal::Invalid(format!(
             "actors, persons: exactly one of them must have ids; they have {actors} and {persons}"
         ))),
+        _ => Err(Refusal::Invalid(
+            "persons_with_traces: cannot be combined with actors or persons".to_owned(),
+        )),
     }
 }
 

@@ -6,6 +6,7 @@ mod fields;
 mod groups;
 mod keys;
 mod objects;
+mod reports;
 mod search;
 mod status;
 mod traces;
@@ -20,6 +21,7 @@ pub(super) fn routes() -> impl Iterator<Item = Route> {
         fields::routes(),
         traces::routes(),
         groups::routes(),
+        reports::routes(),
         objects::routes(),
         alerts::routes(),
         keys::routes(),

@@ -7,7 +7,6 @@ mod call;
 mod line;
 mod report;
 mod rows;
-mod sample;
 mod tools;
 
 use std::sync::Arc;

@@ -14,7 +14,7 @@ const TOKENS_MAX: usize = 1 << 19;
 
 /// The computed columns of a request. One too many only costs time.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Needs {
+pub struct Needs {
     names: Vec<&'static str>,
     pub(super) person_keys: Keys,
     pub(super) group_keys: Keys,
@@ -28,7 +28,7 @@ impl Needs {
     }
 
     /// Adds what a field, a condition or a statement names.
-    pub(crate) fn add(&mut self, text: &str) {
+    pub fn add(&mut self, text: &str) {
         let mut all = Vec::new();
         // A field such as `person.owner's name` is not SQL. Its first tokens are enough.
         drop(Tokenizer::new(&GenericDialect, text).tokenize_with_location_into_buf(&mut all));

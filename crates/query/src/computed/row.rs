@@ -1,12 +1,25 @@
 //! The computed columns that depend only on their own row. Streams have them too.
 
 use datafusion::common::Result;
+use datafusion::functions::string::expr_fn::lower;
 use datafusion::logical_expr::{Expr, case, when};
-use datafusion::prelude::lit;
+use datafusion::prelude::{coalesce, lit};
 use watershed_schema::{Column, EventType};
+use watershed_sources::LEVELS;
 
 use super::column;
-use crate::functions::{EXCEPTION_FINGERPRINT, IS_CRAWLER, JSON_GET, URL_HOST, USER_AGENT};
+use crate::functions::{
+    EXCEPTION_FINGERPRINT, IS_CRAWLER, JSON_GET, SPAN_KIND, SPAN_WEIGHT, URL_HOST, URL_ROUTE,
+    USER_AGENT,
+};
+
+pub(crate) const SAMPLE_WEIGHT: &str = "sample_weight";
+
+/// OTLP's numbers of the kinds of spans. A receiver may read an unspecified one as internal.
+const SERVER: i64 = 2;
+const CLIENT: i64 = 3;
+const PRODUCER: i64 = 4;
+const CONSUMER: i64 = 5;
 
 /// The expression of such a column.
 pub(crate) fn value(name: &str) -> Result<Option<Expr>> {
@@ -18,14 +31,79 @@ pub(crate) fn value(name: &str) -> Result<Option<Expr>> {
         "is_crawler" => IS_CRAWLER.call(vec![agent()]),
         "span_kind" => span_kind()?,
         "error_fingerprint" => error_fingerprint()?,
+        "is_request" => is_request()?,
+        "is_error" => is_error(),
+        "is_product_event" => is_product_event(),
+        "is_log" => is_a(EventType::Log).or(column(Column::LogMessage).is_not_null()),
+        SAMPLE_WEIGHT => {
+            let weight = SPAN_WEIGHT.call(vec![column(Column::Data)]);
+            when(is_a(EventType::Trace), weight).otherwise(lit(1.0))?
+        }
+        "http_route" => http_route()?,
         _ => return Ok(None),
     }))
+}
+
+fn is_a(kind: EventType) -> Expr {
+    column(Column::EventType).eq(lit(kind.as_str()))
+}
+
+fn http_route() -> Result<Expr> {
+    let has_hash_path = column(Column::HttpUrl).like(lit("%#%/%"));
+    let place = when(has_hash_path, column(Column::HttpUrl)).otherwise(column(Column::HttpPath))?;
+    let named = JSON_GET.call(vec![column(Column::Attributes), lit("http.route")]);
+    Ok(coalesce(vec![named, URL_ROUTE.call(vec![place])]))
+}
+
+/// The spans that start the work of a service, by OpenTelemetry's conventions.
+fn is_request() -> Result<Expr> {
+    let is_root = || column(Column::ParentId).is_null();
+    // Older conventions give the kind `consumer` also to the span that waits for messages.
+    let polls = ["receive", "poll"].map(lit);
+    let is_poll = column(Column::MsgOperation).in_list(polls.into(), false);
+    // Some instrumentations give no kind to a query or to the opening of a connection.
+    let is_connection = column(Column::HttpHost).is_not_null();
+    let is_call = (column(Column::DbSystem).is_not_null())
+        .or(is_connection.and(column(Column::HttpMethod).is_null()));
+    let by_kind = case(SPAN_KIND.call(vec![column(Column::Data)]))
+        .when(lit(SERVER), lit(true))
+        .when(lit(CLIENT), lit(false))
+        .when(lit(PRODUCER), lit(false))
+        .when(lit(CONSUMER), is_root().and(is_poll).is_not_true())
+        .otherwise(is_root().and(!is_call))?;
+    Ok(is_a(EventType::Trace).and(by_kind))
+}
+
+/// A span's own status wins over that of HTTP. As for every client, a page's request fails from 400.
+fn is_error() -> Expr {
+    let levels = LEVELS.into_iter().skip_while(|names| names[0] != "error");
+    let levels = levels.flatten().map(|name| lit(*name));
+    let status = || column(Column::HttpStatus);
+    let has_no_status = column(Column::StatusCode).not_eq(lit(0_i64)).is_not_true();
+    let has_failed = (column(Column::Outcome).eq(lit("error")))
+        .or(lower(column(Column::LogLevel)).in_list(levels.collect(), false))
+        .or(status().gt_eq(lit(500_i64)).and(has_no_status))
+        .or(status().gt_eq(lit(400_i64)).and(is_a(EventType::Snippet)));
+    (!is_a(EventType::Metric)).and(has_failed.is_true())
+}
+
+/// Events that are something a user did: what "any event" means.
+pub fn is_product_event() -> Expr {
+    let types = [EventType::Track, EventType::Page].map(|kind| lit(kind.as_str()));
+    let has_type = column(Column::EventType).in_list(types.into(), false);
+    has_type.and(!is_identity_call())
+}
+
+/// Segment's calls that describe a user.
+pub fn is_identity_call() -> Expr {
+    let names = ["identify", "alias", "group"].map(lit);
+    is_a(EventType::Track).and(column(Column::EventName).in_list(names.into(), false))
 }
 
 /// A metric point can have an `error_type`, but is not an exception.
 fn error_fingerprint() -> Result<Expr> {
     let fields = [Column::ErrorType, Column::ErrorMessage, Column::ErrorStack];
-    let is_event = column(Column::EventType).not_eq(lit(EventType::Metric.as_str()));
+    let is_event = !is_a(EventType::Metric);
     when(
         is_event,
         EXCEPTION_FINGERPRINT.call(fields.map(column).to_vec()),
@@ -33,17 +111,12 @@ fn error_fingerprint() -> Result<Expr> {
     .end()
 }
 
-/// OTLP numbers the kinds, and lets a receiver read an unspecified one as internal.
 fn span_kind() -> Result<Expr> {
-    let mut kind = case(JSON_GET.call(vec![column(Column::Data), lit("kind")]));
-    for (number, name) in [
-        ("2", "server"),
-        ("3", "client"),
-        ("4", "producer"),
-        ("5", "consumer"),
-    ] {
-        kind.when(lit(number), lit(name));
-    }
-    let is_span = column(Column::EventType).eq(lit(EventType::Trace.as_str()));
-    when(is_span, kind.otherwise(lit("internal"))?).end()
+    let name = case(SPAN_KIND.call(vec![column(Column::Data)]))
+        .when(lit(SERVER), lit("server"))
+        .when(lit(CLIENT), lit("client"))
+        .when(lit(PRODUCER), lit("producer"))
+        .when(lit(CONSUMER), lit("consumer"))
+        .otherwise(lit("internal"))?;
+    when(is_a(EventType::Trace), name).end()
 }

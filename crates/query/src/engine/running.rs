@@ -131,7 +131,10 @@ impl Engine {
     }
 
     /// Runs a query whose result is returned in one piece.
-    pub(crate) fn run_query<T, F>(
+    ///
+    /// # Errors
+    /// Those of `query`, or a limit that it exceeds.
+    pub fn run_query<T, F>(
         &self,
         query: impl FnOnce(Self) -> F,
     ) -> BoxFuture<'static, Result<T, QueryError>>

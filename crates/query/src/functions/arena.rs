@@ -209,7 +209,7 @@ pub(super) fn narrow(number: usize) -> u32 {
 
 /// Texts as numbers; 0 represents none.
 #[derive(Debug, Default)]
-pub(crate) struct Texts {
+pub struct Texts {
     known: HashMap<Arc<str>, u32>,
     all: Vec<Arc<str>>,
     bytes: usize,
@@ -217,7 +217,7 @@ pub(crate) struct Texts {
 
 impl Texts {
     /// The numbers of a column's values.
-    pub(crate) fn code(&mut self, values: &StringArray, row: usize) -> u32 {
+    pub fn code(&mut self, values: &StringArray, row: usize) -> u32 {
         use arrow::array::Array as _;
         if values.is_null(row) {
             return 0;
@@ -225,12 +225,12 @@ impl Texts {
         self.add(values.value(row))
     }
 
-    pub(crate) fn find(&self, text: &str) -> Option<u32> {
+    pub fn find(&self, text: &str) -> Option<u32> {
         self.known.get(text).copied()
     }
 
     /// The number of a text; they count up from 1.
-    pub(crate) fn add(&mut self, text: &str) -> u32 {
+    pub fn add(&mut self, text: &str) -> u32 {
         if let Some(code) = self.find(text) {
             return code;
         }
@@ -243,13 +243,13 @@ impl Texts {
         code
     }
 
-    pub(crate) fn text(&self, code: u32) -> Option<&str> {
+    pub fn text(&self, code: u32) -> Option<&str> {
         (code as usize)
             .checked_sub(1)
             .map(|index| &*self.all[index])
     }
 
-    pub(crate) fn size(&self) -> usize {
+    pub fn size(&self) -> usize {
         self.bytes * 2
     }
 }

@@ -9,7 +9,7 @@ const DAY_US: i64 = 86_400_000_000;
 
 /// Length of a period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
-pub(crate) enum Grain {
+pub enum Grain {
     Minute,
     Hour,
     Day,
@@ -20,9 +20,9 @@ pub(crate) enum Grain {
 
 impl Grain {
     /// All words, for messages.
-    pub(crate) const NAMES: &'static str = "minute, hour, day, week, month";
+    pub const NAMES: &'static str = "minute, hour, day, week, month";
 
-    pub(crate) fn from_name(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         Some(match name {
             "minute" => Self::Minute,
             "hour" => Self::Hour,
@@ -33,7 +33,7 @@ impl Grain {
         })
     }
 
-    pub(crate) fn as_str(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Minute => "minute",
             Self::Hour => "hour",
@@ -44,7 +44,7 @@ impl Grain {
     }
 
     /// The number of the period that contains a time (microseconds).
-    pub(crate) fn index(self, at_us: i64) -> i64 {
+    pub fn index(self, at_us: i64) -> i64 {
         match self {
             Self::Minute => at_us.div_euclid(60_000_000),
             Self::Hour => at_us.div_euclid(3_600_000_000),
@@ -56,7 +56,7 @@ impl Grain {
     }
 
     /// When the period with this number begins, microseconds.
-    pub(crate) fn start(self, index: i64) -> i64 {
+    pub fn start(self, index: i64) -> i64 {
         match self {
             Self::Minute => index.saturating_mul(60_000_000),
             Self::Hour => index.saturating_mul(3_600_000_000),
@@ -67,7 +67,7 @@ impl Grain {
     }
 
     /// The length when measured from an actor's own anchor: 1, 7 or 30 days.
-    pub(crate) fn rolling_us(self) -> i64 {
+    pub fn rolling_us(self) -> i64 {
         match self {
             Self::Minute => 60_000_000,
             Self::Hour => 3_600_000_000,
@@ -80,14 +80,14 @@ impl Grain {
 
 /// The periods of a time zone. A day may have 23 or 25 hours, and a repeated hour is two periods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
-pub(crate) struct Calendar {
-    pub(crate) grain: Grain,
-    pub(crate) zone: Zone,
+pub struct Calendar {
+    pub grain: Grain,
+    pub zone: Zone,
 }
 
 impl Calendar {
     /// The number of the day, week or month that contains a time. It never decreases.
-    pub(crate) fn index(self, at_us: i64) -> i64 {
+    pub fn index(self, at_us: i64) -> i64 {
         let index = self.grain.index(self.zone.local(at_us));
         // Clocks may go back across midnight.
         let has_ended = matches!(self.zone, Zone::Named(_)) && self.start(index + 1) <= at_us;
@@ -95,12 +95,12 @@ impl Calendar {
     }
 
     /// The first instant of the day, week or month with this number.
-    pub(crate) fn start(self, index: i64) -> i64 {
+    pub fn start(self, index: i64) -> i64 {
         self.zone.first_instant(self.grain.start(index))
     }
 
     /// The start of the period that contains a time.
-    pub(crate) fn floor(self, at_us: i64) -> i64 {
+    pub fn floor(self, at_us: i64) -> i64 {
         let Self { grain, zone } = self;
         match (grain, zone) {
             (Grain::Minute, _) | (_, Zone::UTC) => grain.start(grain.index(at_us)),
@@ -117,7 +117,7 @@ impl Calendar {
     }
 
     /// The start of the period after the one that begins at `start_us`.
-    pub(crate) fn next(self, start_us: i64) -> i64 {
+    pub fn next(self, start_us: i64) -> i64 {
         if !matches!(self.grain, Grain::Minute | Grain::Hour) {
             return self.start(self.index(start_us) + 1);
         }

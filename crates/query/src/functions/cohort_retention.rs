@@ -24,23 +24,23 @@ use groups::CohortGroups;
 
 /// The definition of cohorts and their periods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
-pub(crate) struct CohortRule {
+pub struct CohortRule {
     /// Days, weeks or months.
-    pub(crate) calendar: Calendar,
+    pub calendar: Calendar,
     /// Periods that are looked at, the cohort's own included.
-    pub(crate) periods: usize,
+    pub periods: usize,
     /// From each actor's own anchor, not by the calendar.
-    pub(crate) is_rolling: bool,
+    pub is_rolling: bool,
 }
 
 impl CohortRule {
     /// Most periods.
-    pub(crate) const PERIODS_MAX: usize = 366;
+    pub const PERIODS_MAX: usize = 366;
     /// Words for the granularity.
-    pub(crate) const GRAINS: &'static str = "day, week, month";
+    pub const GRAINS: &'static str = "day, week, month";
 
     /// The granularities that cohorts have.
-    pub(crate) fn grain(label: &str) -> Option<Grain> {
+    pub fn grain(label: &str) -> Option<Grain> {
         Grain::from_name(label)
             .filter(|grain| matches!(grain, Grain::Day | Grain::Week | Grain::Month))
     }
@@ -48,7 +48,7 @@ impl CohortRule {
 
 /// The aggregate, for SQL and, with a rule that is checked already, for cohorts.
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub(crate) struct CohortRetention {
+pub struct CohortRetention {
     signature: Signature,
     pub(crate) rule: Option<CohortRule>,
 }
@@ -62,7 +62,7 @@ impl CohortRetention {
     }
 
     /// Arguments are `timestamp, is_anchor, is_activity`.
-    pub(crate) fn with(rule: CohortRule) -> Self {
+    pub fn with(rule: CohortRule) -> Self {
         Self {
             signature: Signature::user_defined(Volatility::Immutable),
             rule: Some(rule),

@@ -5,12 +5,19 @@ use std::sync::{Arc, LazyLock};
 use arrow::array::{Array as _, ArrayRef, AsArray as _, StringBuilder};
 use arrow::datatypes::DataType::Utf8;
 use datafusion::logical_expr::{ColumnarValue, ScalarUDF, Volatility, create_udf};
-use watershed_grouping::{culprit, fingerprint, write_template};
+use watershed_grouping::{culprit, fingerprint, former_fingerprint, write_template};
 
 /// Takes the type, the message and the stack trace.
 pub(crate) static EXCEPTION_FINGERPRINT: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
     function("exception_fingerprint", |[kind, message, stack], out| {
         out.extend(fingerprint(kind, message, stack));
+        !out.is_empty()
+    })
+});
+/// The same by the rules of release 0.1.2, whose fingerprints are in stored statuses and in links.
+pub(super) static FORMER_FINGERPRINT: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
+    function("_former_fingerprint", |[kind, message, stack], out| {
+        out.extend(former_fingerprint(kind, message, stack));
         !out.is_empty()
     })
 });

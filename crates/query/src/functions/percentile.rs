@@ -18,14 +18,14 @@ use super::single::Single;
 
 /// The aggregate of doubles.
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Percentile {
+pub struct Percentile {
     signature: Signature,
     /// Bits of a double between 0 and 1.
     pub(crate) part: u64,
 }
 
 impl Percentile {
-    pub(crate) fn at(part: f64) -> Self {
+    pub fn at(part: f64) -> Self {
         let signature = Signature::exact(vec![DataType::Float64], Volatility::Immutable);
         Self {
             signature,
@@ -80,7 +80,7 @@ impl AggregateUDFImpl for Percentile {
 }
 
 /// The quantile `part` of the values; `None` if there are none.
-pub(crate) fn percentile(sorted: &[f64], part: f64) -> Option<f64> {
+pub fn percentile(sorted: &[f64], part: f64) -> Option<f64> {
     let last = sorted.len().checked_sub(1)?;
     let place = part.clamp(0.0, 1.0) * last as f64;
     #[expect(

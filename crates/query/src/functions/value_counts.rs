@@ -21,7 +21,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Distinct values that are counted exactly.
-pub(crate) const VALUES_MAX: usize = 4096;
+pub const VALUES_MAX: usize = 4096;
 /// Longer values count in the total but are not listed.
 const VALUE_BYTES_MAX: usize = 1024;
 /// Counters per value while a batch is counted.
@@ -29,9 +29,9 @@ const LANES: usize = 4;
 
 /// The frequent values of a field.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct ValueCounts {
+pub struct ValueCounts {
     /// The most frequent value first. Those longer than 1 024 bytes are not listed.
-    pub(crate) values: Vec<ValueCount>,
+    pub values: Vec<ValueCount>,
     /// Rows that have a value, listed or not.
     pub(crate) total: u64,
     /// A count is too low by at most this much; 0 means exact.
@@ -40,11 +40,11 @@ pub(crate) struct ValueCounts {
 
 /// A value as text and the number of rows that have it.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct ValueCount {
+pub struct ValueCount {
     /// The value.
-    pub(crate) value: String,
+    pub value: String,
     /// Its rows.
-    pub(crate) count: u64,
+    pub count: u64,
 }
 
 pub(super) fn function() -> AggregateUDF {

@@ -1,4 +1,4 @@
-//! `url_host`, `url_parameter`, `user_agent` and `is_crawler`: the parts of URLs and user agents.
+//! `url_host`, `url_parameter`, `url_route`, `user_agent` and `is_crawler`: the parts of URLs and user agents.
 
 use std::sync::{Arc, LazyLock};
 
@@ -17,6 +17,9 @@ pub(crate) static URL_HOST: LazyLock<Arc<ScalarUDF>> =
 /// The decoded value of a parameter of a URL.
 pub(crate) static URL_PARAMETER: LazyLock<Arc<ScalarUDF>> =
     LazyLock::new(|| function("url_parameter", 2, Utf8, url_parameter));
+/// The path of a URL without its ids.
+pub(crate) static URL_ROUTE: LazyLock<Arc<ScalarUDF>> =
+    LazyLock::new(|| function("url_route", 1, Utf8, url_route));
 /// One part of a user agent.
 pub(crate) static USER_AGENT: LazyLock<Arc<ScalarUDF>> =
     LazyLock::new(|| function("user_agent", 2, Utf8, user_agent));
@@ -54,6 +57,11 @@ fn url_host(urls: &StringArray, _: &str) -> Result<ArrayRef> {
 fn url_parameter(urls: &StringArray, name: &str) -> Result<ArrayRef> {
     let values = urls.iter().map(|text| url::parameter(text?, name));
     Ok(Arc::new(values.collect::<StringArray>()))
+}
+
+fn url_route(paths: &StringArray, _: &str) -> Result<ArrayRef> {
+    let routes = paths.iter().map(|path| path.map(url::route));
+    Ok(Arc::new(routes.collect::<StringArray>()))
 }
 
 fn user_agent(texts: &StringArray, part: &str) -> Result<ArrayRef> {

@@ -23,7 +23,7 @@ use groups::{FunnelGroups, Layout};
 
 /// The aggregate, for SQL and, with rules that are checked already, for funnels.
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub(crate) struct WindowFunnel {
+pub struct WindowFunnel {
     signature: Signature,
     pub(crate) form: Form,
 }
@@ -45,7 +45,7 @@ impl WindowFunnel {
     }
 
     /// Arguments are `timestamp, _shard, _seq`, the text to split by if there is one, and the steps.
-    pub(crate) fn attempt(rules: Rules, is_split: bool) -> Self {
+    pub fn attempt(rules: Rules, is_split: bool) -> Self {
         Self {
             signature: Signature::user_defined(Volatility::Immutable),
             form: Form::Attempt { rules, is_split },

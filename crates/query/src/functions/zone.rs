@@ -8,7 +8,7 @@ const SECOND_US: i64 = 1_000_000;
 const DAY_US: i64 = 86_400 * SECOND_US;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
-pub(crate) enum Zone {
+pub enum Zone {
     Fixed { offset_us: i64 },
     Named(#[serde(with = "by_name")] Tz),
 }

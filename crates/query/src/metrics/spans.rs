@@ -18,6 +18,7 @@ use super::columns::Texts;
 use super::reader::Reader;
 use super::source::{Source, TIME_MS_MAX};
 use crate::QueryError;
+use crate::computed::Needs;
 use crate::runtime::{BATCH_ROWS_MAX, cores};
 use crate::scan::events::Events;
 use crate::session::{self, Executable};
@@ -231,7 +232,7 @@ impl<'a> Counts<'a> {
             share: 1.0,
         };
         let mut result = Ok(());
-        if family.subject == Subject::Operations {
+        if matches!(family.subject, Subject::Operations | Subject::Requests) {
             let mut scope = Scope::of(from_us, to_us);
             let of_service = selector
                 .matchers
@@ -352,7 +353,10 @@ async fn run(
     let failed = |error| QueryError::of(error, memory_bytes);
     let session = session::for_queries(memory_bytes, cores()).map_err(failed)?;
     let events: Arc<Events> = Arc::clone(&reader.events);
-    session.register_table("events", events).map_err(failed)?;
+    let events = session.read_table(events).map_err(failed)?;
+    let (tenant, needs) = (&reader.events.tenant, Needs::of(sql));
+    let events = Box::pin(reader.engine.with_computed(tenant, &needs, events)).await?;
+    (session.register_table("events", events.into_view())).map_err(failed)?;
     let query = Box::pin(session.sql(sql)).await.map_err(failed)?;
     let plan = Box::pin(Executable::of(query)).await.map_err(failed)?;
     let mut batches = plan.execute().map_err(failed)?;

@@ -328,14 +328,14 @@ impl Scope {
 /// Decides whether a query that has not sent a row starts again: against a newer snapshot when
 /// its rows were trimmed or its files are gone, with smaller batches when its rows are very wide,
 /// with spill files when its operators were refused memory, or on fewer nodes.
-pub(crate) struct Attempts {
+pub struct Attempts {
     scope: Arc<Scope>,
     trimmed: usize,
     batch_rows: usize,
 }
 
 impl Attempts {
-    pub(crate) fn begin() -> Self {
+    pub fn begin() -> Self {
         let scope = Scope::current();
         scope.can_restart.store(true, Relaxed);
         if scope.can_still_spill() && !applies(Optimization::InMemory) {
@@ -348,7 +348,7 @@ impl Attempts {
         }
     }
 
-    pub(crate) fn should_retry(&mut self, error: &QueryError) -> bool {
+    pub fn should_retry(&mut self, error: &QueryError) -> bool {
         if std::mem::take(&mut self.scope.placement.lock().has_failed) {
             *self.scope.failure.lock() = None;
             *self.scope.refusal.lock() = None;

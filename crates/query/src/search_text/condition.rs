@@ -2,9 +2,10 @@
 
 use watershed_schema::{Column, Kind};
 use watershed_sources::LEVELS;
+use watershed_traces::literal;
 
 use super::Mistake;
-use super::field::{Field, is_known};
+use super::field::{Field, is_known, is_message};
 use super::parse::{Node, Term, Text};
 
 /// The columns that a term without a field searches.
@@ -49,12 +50,19 @@ pub(super) fn of(node: &Node<'_>) -> Result<String, Mistake> {
         Node::All(nodes) => joined(nodes, " AND "),
         Node::Any(nodes) => joined(nodes, " OR "),
         Node::Not(node) => Ok(format!("({}) IS NOT TRUE", of(node)?)),
+        Node::Bracket(node) => of(node),
         Node::Term(term) => {
             let field = term.field.map(Field::of).transpose()?;
             check_foreign_syntax(term)?;
             let Some(field) = field else {
                 return Ok(free_text(term.value));
             };
+            let (text, is_quoted) = (term.value.read(), term.value.is_quoted);
+            let is_part = term.comparison.is_empty() && (is_quoted || !text.contains('*'));
+            if is_part && term.field.is_some_and(|name| is_message(&name.read())) {
+                let pattern = literal(&format!("%{}%", pattern(&text, true)));
+                return Ok(format!("log_message ILIKE {pattern}"));
+            }
             let places = [field.of_resource(), Some(field)].into_iter().flatten();
             let any = places.map(|field| of_field(&field, term));
             Ok(any.collect::<Result<Vec<_>, _>>()?.join(" OR "))
@@ -104,10 +112,6 @@ fn check_foreign_syntax(term: &Term<'_>) -> Result<(), Mistake> {
         term.value.at,
         format!("{word} is not understood: {advice}; to search for this text, put it in quotes"),
     )
-}
-
-pub(super) fn literal(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "''"))
 }
 
 /// A pattern for `LIKE`. `*` is a wildcard outside quotes.

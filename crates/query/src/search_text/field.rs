@@ -7,13 +7,15 @@ use super::Mistake;
 use super::parse::Text;
 use crate::messages::closest;
 
-const SHORT_NAMES: [(&str, &str); 12] = [
+const MESSAGE: &str = "message";
+const SHORT_NAMES: [(&str, &str); 13] = [
+    ("route", "http_route"),
     ("level", "log_level"),
     ("severity", "log_level"),
     ("service", "service_name"),
     ("env", "resource_ns"),
     ("duration", "duration_ms"),
-    ("message", "log_message"),
+    (MESSAGE, "log_message"),
     ("kind", "span_kind"),
     ("span.kind", "span_kind"),
     ("span.name", "event_name"),
@@ -54,9 +56,17 @@ pub(super) fn is_known(name: &str) -> bool {
     find(name).is_some()
 }
 
+/// Whether a term of this field looks for a part of the log message.
+pub(super) fn is_message(name: &str) -> bool {
+    name.eq_ignore_ascii_case(MESSAGE)
+}
+
 /// The same for all names of one field.
 pub(super) fn canonical(name: &str) -> String {
-    let of = |field: Field| format!("{}.{}", field.column, field.path.unwrap_or_default());
+    let of = |field: Field| match field.path {
+        Some(path) => format!("{}.{path}", field.column),
+        None => field.column.to_owned(),
+    };
     find(name).map_or_else(|| name.to_owned(), of)
 }
 
@@ -89,6 +99,14 @@ fn find(name: &str) -> Option<Field> {
     let Some((head, path)) = name.split_once('.') else {
         return field(name, None);
     };
+    if (is_message(head) || head.eq_ignore_ascii_case(Column::LogMessage.name()))
+        && !path.is_empty()
+    {
+        return Some(Field {
+            column: Column::LogMessage.name(),
+            ..field(Column::Attributes.name(), Some(path))?
+        });
+    }
     let is_in = |namespaces: &str| namespaces.split(' ').any(|known| known == head);
     field(head, Some(path)).or_else(|| {
         let may_be_of_resource = is_in(OF_RESOURCES);

@@ -19,6 +19,8 @@ pub(super) enum Node<'a> {
     Any(Vec<Self>),
     All(Vec<Self>),
     Not(Box<Self>),
+    /// Several terms in brackets, which one event must match together.
+    Bracket(Box<Self>),
     Term(Term<'a>),
 }
 
@@ -151,7 +153,9 @@ impl<'a> Parser<'a> {
                 Node::Term(term) if term.comparison.is_empty() && !is_bracket => term.field,
                 _ => None,
             };
-            let name = name.map(|name| super::field::canonical(&name.read()));
+            let name = name.map(|name| name.read());
+            let name = name.filter(|name| !super::field::is_message(name));
+            let name = name.map(|name| super::field::canonical(&name));
             match (groups.iter_mut()).find(|(known, _)| known.is_some() && *known == name) {
                 Some((_, values)) => values.push(node),
                 None => groups.push((name, vec![node])),
@@ -205,7 +209,10 @@ impl<'a> Parser<'a> {
             if !self.take(")") {
                 return Mistake::at(start, "this ( has no )");
             }
-            node
+            match node {
+                Node::All(_) => Node::Bracket(Box::new(node)),
+                other => other,
+            }
         } else {
             self.term(field)?
         };

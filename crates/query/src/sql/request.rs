@@ -1,4 +1,4 @@
-//! Statements and plans from clients, and the steps that all of them take before they run.
+//! Statements from clients, and the steps that they take before they run.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,84 +40,42 @@ pub struct SqlQuery {
     pub deadline: Option<Duration>,
 }
 
-/// Makes a plan of the table `events`.
-pub type PlanBuilder = Arc<dyn Fn(DataFrame) -> datafusion::error::Result<DataFrame> + Send + Sync>;
-
-/// A plan to run, for languages other than SQL.
-#[derive(Clone)]
-pub struct PlanQuery {
-    /// The tenant whose events it reads.
-    pub tenant: TenantId,
-    /// A deadline that is shorter than the engine's.
-    pub deadline: Option<Duration>,
-    /// Gets the tenant's `events` and returns the plan. It is called again if the query restarts.
-    pub build: PlanBuilder,
-}
-
-/// A statement or a plan, and the engine that runs it.
+/// A statement, and the engine that runs it.
 pub(super) struct Request {
     pub(super) engine: Engine,
     pub(super) deadline: Duration,
     pub(super) params: Vec<Param>,
     pub(super) tenant: TenantId,
-    source: Source,
-}
-
-enum Source {
-    Sql(String),
-    Plan(PlanBuilder),
+    sql: String,
 }
 
 impl Request {
     pub(super) fn sql(engine: &Engine, query: SqlQuery) -> Self {
-        Self {
-            params: query.params,
-            ..Self::new(engine, query.tenant, query.deadline, Source::Sql(query.sql))
-        }
-    }
-
-    pub(super) fn built(engine: &Engine, query: PlanQuery) -> Self {
-        Self::new(
-            engine,
-            query.tenant,
-            query.deadline,
-            Source::Plan(query.build),
-        )
-    }
-
-    fn new(engine: &Engine, tenant: TenantId, deadline: Option<Duration>, source: Source) -> Self {
         let mut engine = engine.clone();
-        let requested = deadline.unwrap_or(Duration::MAX);
+        let requested = query.deadline.unwrap_or(Duration::MAX);
         engine.limits.deadline = requested.min(engine.limits.deadline);
         engine.spill_deadline = requested.min(engine.spill_deadline);
         Self {
             deadline: engine.limits.deadline,
             engine,
-            params: Vec::new(),
-            tenant,
-            source,
-        }
-    }
-
-    fn text(&self) -> &str {
-        match &self.source {
-            Source::Sql(sql) => sql,
-            Source::Plan(_) => "",
+            params: query.params,
+            tenant: query.tenant,
+            sql: query.sql,
         }
     }
 
     pub(super) fn failure(&self, error: DataFusionError) -> QueryError {
-        QueryError::classify(&error, self.engine.limits.memory_bytes, self.text())
+        QueryError::classify(&error, self.engine.limits.memory_bytes, &self.sql)
     }
 
     /// Waits for a slot among the running queries, and for the memory to plan.
     pub(super) async fn admit(&self) -> Result<(OwnedSemaphorePermit, Reservation), QueryError> {
-        let bytes = self.text().len() + params::bytes(&self.params);
+        let bytes = self.sql.len() + params::bytes(&self.params);
         let mut memory = self.engine.memory.reserve(Purpose::Query, bytes).await?;
         let slot = self.engine.admit().await?;
         let values = self.engine.postgres.iter().flat_map(|it| it.texts());
         let planning_bytes: usize = values
-            .chain([self.text()])
+            .chain([self.sql.as_str()])
             .map(syntax::planning_bytes)
             .sum();
         memory.grow(SESSION_BYTES + planning_bytes).await?;
@@ -131,18 +89,7 @@ impl Request {
             session::for_queries(self.engine.limits.memory_bytes, self.engine.partitions())
                 .map_err(failed)?;
         let mut state = Box::new(session.state());
-        let plan = match &self.source {
-            Source::Sql(sql) => self.plan_sql(&session, &mut state, sql).await?,
-            Source::Plan(build) => {
-                self.register_events(&session).await?;
-                let events = Box::pin(session.table(EVENTS)).await;
-                // Only the plan is kept, so it runs in our session whichever the function returns.
-                events
-                    .and_then(&**build)
-                    .map_err(failed)?
-                    .into_unoptimized_plan()
-            }
-        };
+        let plan = self.plan_sql(&session, &mut state, &self.sql).await?;
         let read_only = SQLOptions::new()
             .with_allow_ddl(false)
             .with_allow_dml(false)

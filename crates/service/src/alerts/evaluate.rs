@@ -13,13 +13,14 @@ use watershed_memory::request;
 use watershed_panels::{Labels, QueryKind};
 use watershed_promql::{STALE_BITS, Steps};
 use watershed_query::Frame;
+use watershed_reports::errors::KnownErrors;
+use watershed_reports::measures::grouping;
 use watershed_schema::TenantId;
 use watershed_sources::registry;
 
 use super::{Held, Share, WRITE_PATH, encoded_labels, put_point};
-use crate::errors::KnownErrors;
 use crate::objects::mistake;
-use crate::panels::series::{Found, ROWS_MAX, Series, Shape, condition, grouping, split};
+use crate::panels::series::{Found, ROWS_MAX, Series, Shape, condition, split};
 use crate::panels::table::{Bounds, Layout};
 use crate::{Format, Selection, Service};
 
@@ -211,8 +212,11 @@ impl Evaluator {
         let kind = rule.query.kind().map_err(mistake)?;
         let found = match (rule.source, &kind) {
             (Source::Errors(change), _) => {
-                let selection =
-                    Selection::within(rule.query.search(), window.from_us, window.to_us);
+                let selection = Selection {
+                    search: rule.query.search().to_owned(),
+                    from_us: window.from_us + 1,
+                    to_us: window.to_us,
+                };
                 return Box::pin(service.changed_errors(
                     caller,
                     &selection,

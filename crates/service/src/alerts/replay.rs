@@ -11,29 +11,30 @@ use watershed_memory::request;
 use watershed_panels::{Labels, QueryKind, Span, at_most};
 use watershed_promql::Steps;
 use watershed_query::Frame;
+use watershed_reports::measures::{Times, common_divisor, grouping};
 use watershed_schema::TenantId;
 use watershed_schema::proto::{RuleTest, TestRulesRequest, TestRulesResponse};
 
 use super::evaluate::{BOUNDS, frame, sample, whole};
 use super::{Evaluator, Share, to_proto};
 use crate::objects::mistake;
-use crate::panels::series::{Found, condition, grouping, split};
+use crate::panels::series::{Found, condition, split};
 use crate::panels::table::{Bounds, Layout};
-use crate::{Selection, Service, TimeRange};
+use crate::{Service, TimeRange};
 
 const RULES_MAX: usize = 200;
 const ALERTS_MAX: usize = 1_000;
-/// The evaluations of a rule whose past is one query, and of one that needs a query for each.
-const STEPS_MAX: i64 = 11_000;
+/// The evaluations of a search or a measure, whose past is one statement; of PromQL; and of a rule that needs a
+/// query for each.
+const STEPS_MAX: i64 = 130_000;
+const PROMQL_STEPS_MAX: i64 = 11_000;
+/// Each bucket of a measure is added up once for each window that has it.
+const MEASURE_SUMS_MAX: i64 = 4_000_000;
 const QUERIES_MAX: i64 = 336;
 const QUERIES_AT_ONCE: usize = 4;
 const BUCKETS_MAX: usize = 500_000;
 /// The memory of a response, as a multiple of its encoded length.
 const RESPONSE_FACTOR: usize = 4;
-
-fn gcd(a: i64, b: i64) -> i64 {
-    if b == 0 { a } else { gcd(b, a % b) }
-}
 
 impl Service {
     /// The alerts that the rules of a file would have had.
@@ -48,10 +49,8 @@ impl Service {
         } else {
             &request.since
         };
-        let range = Selection::new(
-            String::new(),
-            &TimeRange::of(since, &request.from, &request.to, "")?,
-        )?;
+        let range =
+            TimeRange::of(since, &request.from, &request.to, "")?.selection(String::new())?;
         let mut response = TestRulesResponse {
             from_ms: range.from_us / 1_000_000 * 1000,
             to_ms: range.to_us / 1000,
@@ -130,12 +129,17 @@ impl Replay {
     async fn run(&self, from_ms: i64, to_ms: i64, test: &mut RuleTest) -> Result<(), Refusal> {
         let (rule, interval_ms, offset_ms) = (&self.rule, self.interval_ms, self.offset_ms);
         let kind = rule.query.kind().map_err(mistake)?;
-        let is_one_query = Evaluator::counts(rule) || matches!(kind, QueryKind::Promql(_));
-        let step_ms = interval_ms
-            * ((to_ms - from_ms)
-                / interval_ms
-                / if is_one_query { STEPS_MAX } else { QUERIES_MAX }
-                + 1);
+        let in_one_query = match kind {
+            QueryKind::Promql(_) => Some(PROMQL_STEPS_MAX),
+            QueryKind::Measure(_) => {
+                let windows_in_range = (to_ms - from_ms) / rule.window_ms + 1;
+                let steps = MEASURE_SUMS_MAX.saturating_mul(windows_in_range).isqrt();
+                Some(steps.min(STEPS_MAX))
+            }
+            _ => Evaluator::counts(rule).then_some(STEPS_MAX),
+        };
+        let steps_max = in_one_query.unwrap_or(QUERIES_MAX);
+        let step_ms = interval_ms * ((to_ms - from_ms) / interval_ms / steps_max + 1);
         test.step_ms = step_ms;
         if step_ms > interval_ms {
             test.warnings.push(format!("it was evaluated every {} instead of every {}; test a shorter range to find all alerts", Span(step_ms), Span(interval_ms)));
@@ -145,7 +149,7 @@ impl Replay {
             end_ms: to_ms - offset_ms,
             step_ms,
         };
-        let past = if is_one_query {
+        let past = if in_one_query.is_some() {
             Some(self.past(&kind, steps).await?)
         } else {
             None
@@ -201,7 +205,7 @@ impl Replay {
         Ok(())
     }
 
-    /// The values of PromQL at each step. For a search, the running count at the end of each bucket.
+    /// The values of PromQL or of a measure at each step. For a search, the running count at the end of each bucket.
     async fn past(&self, kind: &QueryKind<'_>, steps: Steps) -> Result<Found, Refusal> {
         let (
             Evaluator {
@@ -216,9 +220,25 @@ impl Replay {
         }
         let (from_ms, width_ms) = (
             steps.start_ms - rule.window_ms,
-            gcd(steps.step_ms, rule.window_ms),
+            common_divisor(steps.step_ms, rule.window_ms),
         );
         let range: Frame = frame(steps.end_ms, steps.end_ms - from_ms);
+        let bounds = Bounds {
+            rows_max: BUCKETS_MAX,
+            ..BOUNDS
+        };
+        if let QueryKind::Measure(measure) = *kind {
+            let (range, times) = (
+                Frame {
+                    step_ms: steps.step_ms,
+                    ..range
+                },
+                Times::Windows(rule.window_ms),
+            );
+            let found =
+                service.series_of_measure(caller, measure, &rule.query, &range, times, bounds);
+            return whole(found.await?);
+        }
         let end = format!(
             "to_timestamp_millis({from_ms} + ((CAST(timestamp AS BIGINT) - 1 - ({})) / {} + 1) * {width_ms})",
             range.from_us,
@@ -232,10 +252,6 @@ impl Replay {
             "SELECT {end} AS time, {columns}count(*) AS value FROM events WHERE {search}{}",
             grouping(1 + rule.query.by.len())
         );
-        let bounds = Bounds {
-            rows_max: BUCKETS_MAX,
-            ..BOUNDS
-        };
         let table = service.framed_table(caller, &sql, range, Layout::Series, bounds);
         let mut table = table.await?;
         if rule.query.by.is_empty() {
@@ -266,6 +282,11 @@ impl Replay {
             };
             value.map(|value| sample(series.labels.clone(), value))
         });
-        samples.collect()
+        let mut samples = Vec::from_iter(samples);
+        let is_count = rule.query.measure.is_some_and(|measure| measure.is_count());
+        if samples.is_empty() && is_count && rule.query.by.is_empty() {
+            samples.push(sample(Labels::new(), 0.0));
+        }
+        samples
     }
 }

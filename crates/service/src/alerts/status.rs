@@ -143,6 +143,13 @@ fn status(tenant: &TenantId, rule: &Rule, state: &RuleState, group: &Group) -> p
         "record" | "promql" => query.promql.join("\n"),
         "sql" => query.sql.clone().unwrap_or_default(),
         "search" | "errors" => query.search().to_owned(),
+        "measure" => format!(
+            "{} of {}",
+            query.measure.map_or("", |measure| measure.title()),
+            Some(query.search())
+                .filter(|search| !search.is_empty())
+                .unwrap_or("all events")
+        ),
         _ => serde_json::json!(query).to_string(),
     };
     let health = if state.error.is_empty() {

@@ -1,19 +1,19 @@
 //! Runs each kind of query, and returns its result as series. Panels and alert rules share this.
 
-use chrono::DateTime;
 use schemars::JsonSchema;
 use serde::Serialize;
 use watershed_access::{Caller, Refusal};
 use watershed_memory::request;
-use watershed_panels::{Labels, Query, QueryKind};
+use watershed_panels::{Labels, Measure, Query, QueryKind};
 use watershed_promql::{Steps, Value};
 use watershed_query::{Frame, PromQuery, search_condition, search_field};
-use watershed_schema::proto::{CohortResponse, FunnelResponse, TrackResponse};
+use watershed_reports::measures::{self, Times, grouping};
+use watershed_reports::time;
 
+use super::analytics::{of_cohorts, of_count, of_funnel};
 use super::table::{Bounds, Layout, Points, Table};
 use crate::failure::Failures;
 use crate::objects::mistake;
-use crate::trend::time;
 use crate::{Question, Reply, Service};
 
 pub(crate) const ROWS_MAX: usize = 50_000;
@@ -114,16 +114,6 @@ pub(crate) fn split(caller: &Caller, by: &[String]) -> Result<String, Refusal> {
     columns.map_err(|error| Failures::of(caller).query(&error))
 }
 
-/// `GROUP BY` for the first columns.
-pub(crate) fn grouping(count: usize) -> String {
-    let numbers = Vec::from_iter((1..=count).map(|number| number.to_string()));
-    if count == 0 {
-        String::new()
-    } else {
-        format!(" GROUP BY {}", numbers.join(", "))
-    }
-}
-
 /// The statement that counts the events of a search.
 fn counting(
     caller: &Caller,
@@ -173,20 +163,6 @@ pub(super) fn width_ms(kind: &QueryKind<'_>, frame: &Frame) -> i64 {
     }
 }
 
-fn ms_of(text: &str) -> i64 {
-    DateTime::parse_from_rfc3339(text).map_or(0, |time| time.timestamp_millis())
-}
-
-fn labels_of(by: &str, group: Option<&String>, more: Option<(&str, String)>) -> Labels {
-    let pairs = group
-        .map(|group| (by, group.clone()))
-        .into_iter()
-        .chain(more);
-    pairs
-        .map(|(name, value)| (name.to_owned(), value))
-        .collect()
-}
-
 impl Service {
     pub(crate) async fn series_of(
         &self,
@@ -233,6 +209,16 @@ impl Service {
                 let found = self.series_of_sql(caller, &sql, frame, bounds).await?;
                 let step_ms = if is_over_time { frame.step_ms } else { 0 };
                 return Ok(Found { step_ms, ..found });
+            }
+            QueryKind::Measure(measure) => {
+                let times = if is_over_time {
+                    Times::Buckets
+                } else {
+                    Times::Whole
+                };
+                return self
+                    .series_of_measure(caller, measure, query, frame, times, bounds)
+                    .await;
             }
             QueryKind::Count(mut count) => {
                 complete(
@@ -281,7 +267,27 @@ impl Service {
         Ok(Found::of(points, step_ms))
     }
 
-    async fn series_of_sql(
+    pub(crate) async fn series_of_measure(
+        &self,
+        caller: &Caller,
+        measure: Measure,
+        query: &Query,
+        frame: &Frame,
+        times: Times,
+        bounds: Bounds,
+    ) -> Result<Found, Refusal> {
+        let sql = measures::statement(measure, query.search(), &query.by, frame, times);
+        let sql = sql.map_err(|error| Failures::of(caller).query(&error))?;
+        let found = self.series_of_sql(caller, &sql, frame, bounds).await?;
+        let step_ms = if matches!(times, Times::Whole) {
+            0
+        } else {
+            frame.step_ms
+        };
+        Ok(Found { step_ms, ..found })
+    }
+
+    pub(super) async fn series_of_sql(
         &self,
         caller: &Caller,
         sql: &str,
@@ -375,58 +381,4 @@ impl Service {
             ..found
         })
     }
-}
-
-fn of_count(by: &str, response: &TrackResponse) -> Points {
-    let mut all = Points::new();
-    for point in &response.points {
-        let ms = point.bucket.as_deref().map_or(0, ms_of);
-        let points = all
-            .entry(labels_of(by, point.group.as_ref(), None))
-            .or_default();
-        points.extend(point.value.map(|value| (ms, value)));
-    }
-    all
-}
-
-fn of_funnel(by: &str, response: &FunnelResponse, shape: Shape) -> Points {
-    let mut all = Points::new();
-    for group in &response.groups {
-        let labels = |step| labels_of(by, group.group.as_ref(), step);
-        if shape == Shape::Single {
-            let conversion = group.steps.last().filter(|_| group.steps[0].actors > 0);
-            all.extend(conversion.map(|last| (labels(None), vec![(0, last.from_first)])));
-            continue;
-        }
-        for (step, number) in group.steps.iter().zip(1..) {
-            all.insert(
-                labels(Some(("step", format!("{number}. {}", step.event)))),
-                vec![(0, step.actors as f64)],
-            );
-        }
-    }
-    all
-}
-
-fn of_cohorts(by: &str, response: &CohortResponse, shape: Shape) -> Points {
-    let mut all = Points::new();
-    for cohort in &response.cohorts {
-        let labels = |period| labels_of(by, cohort.group.as_ref(), period);
-        for (period, entry) in cohort
-            .entries
-            .iter()
-            .enumerate()
-            .filter(|(_, entry)| !entry.incomplete)
-        {
-            let point = (ms_of(&cohort.start), entry.share);
-            if shape != Shape::Single {
-                all.entry(labels(Some(("period", period.to_string()))))
-                    .or_default()
-                    .push(point);
-            } else if period == 1 {
-                all.insert(labels(None), vec![point]);
-            }
-        }
-    }
-    all
 }

@@ -1,7 +1,9 @@
 //! Log records.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 
+use serde_json::value::RawValue;
 use watershed_schema::wire::{Fields, Raw};
 use watershed_schema::{Column, EventWriter, payload};
 
@@ -29,6 +31,19 @@ struct Record<'a> {
     span_id: &'a [u8],
     event_name: &'a str,
     unknown: Option<u32>,
+}
+
+/// The level that a message in JSON names at its top level.
+fn level_in(message: &str) -> Option<&'static str> {
+    let object = Some(message).filter(|message| message.starts_with('{'))?;
+    let members: BTreeMap<String, &RawValue> = serde_json::from_str(object).ok()?;
+    let names = ["level", "severity", "log.level", "levelname", "@l"].into_iter();
+    let mut values = names.filter_map(|name| members.get(name));
+    // Pino and Bunyan write 10 for `trace`, up to 60 for `fatal`.
+    values.find_map(|value| match value.get().parse::<i64>() {
+        Ok(number @ 10..=60) => normalize::log_level((number / 10) * 4, ""),
+        _ => normalize::log_level(0, value.get()),
+    })
 }
 
 /// Stores or rejects one record.
@@ -125,9 +140,10 @@ impl<'a> Record<'a> {
                 i64::try_from(self.moment_ns()).unwrap_or(i64::MAX),
             );
         }
-        self.write_level(row);
         self.attributes.write_payload(Column::Attributes, row);
-        if let Some(message) = self.message() {
+        let message = self.message();
+        self.write_level(message.as_deref().unwrap_or_default(), row);
+        if let Some(message) = message {
             row.str(Column::LogMessage, &message);
             if !has_ids {
                 log_ids::write_from_message(&message, row);
@@ -136,11 +152,12 @@ impl<'a> Record<'a> {
         self.write_data(time, row);
     }
 
-    fn write_level(&self, row: &mut EventWriter<'_>) {
+    fn write_level(&self, message: &str, row: &mut EventWriter<'_>) {
         if self.severity != 0 {
             row.int(Column::LogLevelNum, self.severity.cast_signed());
         }
-        if let Some(level) = normalize::log_level(self.severity.cast_signed(), self.severity_text) {
+        let own = normalize::log_level(self.severity.cast_signed(), self.severity_text);
+        if let Some(level) = own.or_else(|| level_in(message)) {
             row.str(Column::LogLevel, level);
         }
     }

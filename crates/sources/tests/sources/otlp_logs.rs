@@ -212,6 +212,25 @@ fn ten_thousand_records_and_equal_ones_are_taken() {
 }
 
 #[test]
+fn level_comes_from_a_json_body_if_the_record_has_none() {
+    for (severity_text, body, level) in [
+        ("", r#"{"level":"ERROR","msg":"a"}"#, Some("error")),
+        ("", r#"{"level":40}"#, Some("warn")),
+        ("", r#"{"level":3,"severity":"Critical"}"#, Some("fatal")),
+        ("", r#"{"user":{"level":"error"}}"#, None),
+        ("", "level: error", None),
+        ("info", r#"{"level":"error"}"#, Some("info")),
+    ] {
+        let row = log(LogRecord {
+            severity_text: severity_text.into(),
+            body: Some(any(text(body))),
+            ..Default::default()
+        });
+        holds(&row, &[("log_level", level)]);
+    }
+}
+
+#[test]
 fn ids_come_from_attributes_or_a_json_body_if_the_record_has_none() {
     let (trace, span) = ("ab".repeat(16), "cd".repeat(8));
     let json = format!(r#"{{"traceId":"{}","span_id":"{span}"}}"#, "AB".repeat(16));

@@ -54,29 +54,48 @@ pub(super) fn own_us(span: &Node<'_>, nodes: &[Node<'_>]) -> i64 {
     own_us + (span.end_us() - cursor).max(0)
 }
 
+/// The end of each span's work. That includes the consumers below it, if they outlast the root.
+fn ends_us(nodes: &[Node<'_>], root: usize) -> Vec<i64> {
+    let mut queued = vec![i64::MIN; nodes.len()];
+    for (at, node) in nodes.iter().enumerate().rev() {
+        if node.event.kind == Kind::Consumer {
+            queued[at] = queued[at].max(node.end_us());
+        }
+        if let Some(parent) = node.parent {
+            queued[parent] = queued[parent].max(queued[at]);
+        }
+    }
+    let ends = nodes.iter().zip(queued).map(|(node, queued)| {
+        let later = Some(queued).filter(|queued| *queued > nodes[root].end_us());
+        later.map_or(node.end_us(), |later| later.max(node.end_us()))
+    });
+    ends.collect()
+}
+
 /// Walks back from the end of each span through the child that it waited for last. Returns each
-/// part with its node.
+/// part with its node. The time of a message in its queue is no span's part.
 pub(super) fn critical_path(nodes: &[Node<'_>], root: usize) -> Vec<(usize, [i64; 2])> {
-    let mut parts = Vec::new();
-    let mut work = vec![(root, nodes[root].start_us(), nodes[root].end_us())];
+    let (mut parts, ends_us) = (Vec::new(), ends_us(nodes, root));
+    let mut work = vec![(root, nodes[root].start_us(), ends_us[root])];
     while let Some((span, from, mut cursor)) = work.pop() {
+        let mut own = |start: i64, end: i64| {
+            let end = end.min(nodes[span].end_us());
+            parts.extend((start < end).then_some((span, [start, end])));
+        };
         let mut children = nodes[span].child_spans.clone();
-        children.sort_by_key(|child| Reverse(nodes[*child].end_us()));
+        children.sort_by_key(|child| Reverse(ends_us[*child]));
         for child in children {
-            let start = nodes[child].start_us().max(from);
-            let end = nodes[child].end_us().min(cursor);
-            if start >= end {
-                continue;
+            let (start, end) = (
+                nodes[child].start_us().max(from),
+                ends_us[child].min(cursor),
+            );
+            if start < end {
+                own(end, cursor);
+                work.push((child, start, end));
+                cursor = start;
             }
-            if end < cursor {
-                parts.push((span, [end, cursor]));
-            }
-            work.push((child, start, end));
-            cursor = start;
         }
-        if from < cursor {
-            parts.push((span, [from, cursor]));
-        }
+        own(from, cursor);
     }
     parts
 }

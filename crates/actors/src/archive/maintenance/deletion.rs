@@ -139,6 +139,7 @@ impl Work {
         // Shards remember ids by actor. Without one, they forget all of the tenant's archived events.
         let selection = DeletedRows::of(rows);
         let mut keys = selection.keys();
+        let has_traces = keys.iter().any(|(column, _)| *column == Column::TraceId);
         keys.retain(|(column, _)| matches!(column, Column::ActorId | Column::AnonymousId));
         keys.dedup_by_key(|(_, ids)| *ids);
         let mut actors = Vec::from_iter(
@@ -146,7 +147,7 @@ impl Work {
                 .flat_map(|(_, ids)| *ids)
                 .map(|id| Some(id.as_str())),
         );
-        if !(1..=ERASURES_MAX).contains(&actors.len()) {
+        if has_traces || !(1..=ERASURES_MAX).contains(&actors.len()) {
             actors = vec![None];
         }
         let in_shard = async |shard: &ShardHandle| {

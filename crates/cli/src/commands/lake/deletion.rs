@@ -46,6 +46,7 @@ fn read_ids(file: &Path) -> Result<Vec<String>, Failure> {
 pub(super) async fn run(
     target: &Target,
     rows: Rows,
+    with_traces: bool,
     dry_run: bool,
 ) -> Result<Vec<UpkeepStep>, Failure> {
     if target.tenant.is_none() {
@@ -62,6 +63,10 @@ pub(super) async fn run(
         .as_deref()
         .map_or(Ok(rows.actor), read_ids)?;
     let (flag, deletion) = match (&persons[..], &actors[..], &rows.import) {
+        ([], ..) if with_traces => {
+            return Err(Failure::usage("--traces needs --person or --persons-from"));
+        }
+        _ if with_traces => ("--person", Deletion::PersonsWithTraces(&persons)),
         ([id], ..) => ("--person", Deletion::Person(id)),
         ([_, ..], ..) => ("--person", Deletion::Persons(&persons)),
         (_, [id], _) => ("--actor", Deletion::Actor(id)),
@@ -79,21 +84,45 @@ pub(super) async fn run(
     }
     let client = target.connect().await?;
     if !dry_run {
+        // Afterwards, nothing leads to the rows that stay. The deletion reports its own failures.
+        if !persons.is_empty()
+            && let Ok(counts) = client.count_deleted_by(deletion).await
+        {
+            note_what_stays(&counts);
+        }
         return tokio::select! {
             steps = client.delete(deletion) => Ok(steps?),
             never = show_progress(&client) => match never {},
         };
     }
+    let counts = client.count_deleted_by(deletion).await?;
+    note_what_stays(&counts);
     let CountRowsToDeleteResponse {
         lake_rows,
         hot_rows,
         dead_letter_rows,
-    } = client.count_deleted_by(deletion).await?;
+        ..
+    } = counts;
     out::data(&format!(
         "{} rows would be deleted: {lake_rows} in the lake, {hot_rows} in the hot tier, {dead_letter_rows} in dead letters\n",
         lake_rows + hot_rows + dead_letter_rows
     ))?;
     Ok(Vec::new())
+}
+
+fn note_what_stays(counts: &CountRowsToDeleteResponse) {
+    if counts.trace_rows_left > 0 {
+        out::print_note(&format!(
+            "{} rows of their traces name no person and stay; --traces deletes them too, but only together with the person",
+            counts.trace_rows_left
+        ));
+    }
+    if !counts.users_left.is_empty() {
+        out::print_note(&format!(
+            "an alias names other users, whose rows stay unless you delete them too: {}",
+            text::plain(&counts.users_left.join(", "))
+        ));
+    }
 }
 
 /// Shows the tenant's running deletion, which is this one or one that it waits for.

@@ -17,19 +17,23 @@ pub(super) fn routes() -> Vec<Route> {
         get("/v1/errors", errors)
             .named("listErrors", "List the groups of exceptions")
             .about("The default range is the last hour (`docs/errors.md`).")
+            .without(&["last"])
             .example_query("since=1d&persons=true"),
         get("/v1/errors/{fingerprint}", error)
             .named("getError", "Get a group of exceptions with its newest events")
-            .about("The default range is the last hour. A group without an event in the range is not found.")
+            .about("The default range is the last hour. A group without an event in the range is not found, unless `last` is set.")
             .without(&["status", "persons"])
             .example_query("since=1d"),
         post("/v1/errors/{fingerprint}/status", set_status)
             .named("setErrorStatus", "Resolve, ignore or reopen a group of exceptions")
             .example_body(r#"{"status": "resolved"}"#),
+        post("/v1/errors/{fingerprint}/merge", merge)
+            .named("mergeError", "Merge a group of exceptions into another, or separate it again")
+            .example_body(r#"{"into": "0123456789abcdef"}"#),
         get("/v1/logs/patterns", log_patterns)
             .named("listLogPatterns", "List the patterns of log messages")
             .about("The default range is the last hour (`docs/logs.md`).")
-            .without(&["status", "persons"])
+            .without(&["status", "persons", "last"])
             .example_query("q=level:>=warn&since=1h"),
     ];
     tagged("Errors and logs", routes)
@@ -55,6 +59,8 @@ struct Options {
     status: Option<ErrorStatus>,
     /// `true` counts the persons of each group, which reads the range a second time.
     persons: Option<bool>,
+    /// `true` moves the range to the last occurrence and drops the search, if the group has no event otherwise.
+    last: Option<bool>,
 }
 
 impl Options {
@@ -64,8 +70,12 @@ impl Options {
             let message = "status, persons: only GET /v1/errors has these parameters";
             return Err(Refusal::Invalid(message.to_owned()));
         }
+        if self.last.is_some() {
+            let message = "last: only GET /v1/errors/{fingerprint} has this parameter";
+            return Err(Refusal::Invalid(message.to_owned()));
+        }
         let range = TimeRange::of(&self.since, &self.from, &self.to, &self.timezone)?;
-        Selection::new(self.q, &range)
+        range.selection(self.q)
     }
 }
 
@@ -74,6 +84,14 @@ impl Options {
 #[schemars(rename = "ErrorStatusChange")]
 struct Change {
     status: ErrorStatus,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(rename = "ErrorMerge")]
+struct Merge {
+    /// The `fingerprint` of the group that gets its events; null separates it again.
+    into: Option<String>,
 }
 
 async fn errors(
@@ -91,12 +109,15 @@ async fn errors(
 async fn error(
     State(Context { service, .. }): State<Context>,
     InPath(Group { fingerprint }): InPath<Group>,
-    InQuery(options): InQuery<Options>,
+    InQuery(mut options): InQuery<Options>,
     caller: Authenticated,
 ) -> Result<Json<ErrorDetails>, ApiError> {
+    let may_move = options.last.take() == Some(true);
     let selection = options.selection()?;
     Ok(Json(
-        service.error(&caller, &selection, &fingerprint).await?,
+        service
+            .error(&caller, &selection, &fingerprint, may_move)
+            .await?,
     ))
 }
 
@@ -111,6 +132,17 @@ async fn set_status(
         .set_error_status(&caller, &fingerprint, change.status)
         .await?;
     Ok(Json(change))
+}
+
+async fn merge(
+    State(Context { service, .. }): State<Context>,
+    InPath(Group { fingerprint }): InPath<Group>,
+    caller: Authenticated,
+    body: JsonBody<Merge>,
+) -> Result<Json<Merge>, ApiError> {
+    let merge = body.parse()?;
+    (service.merge_error(&caller, &fingerprint, merge.into.as_deref())).await?;
+    Ok(Json(merge))
 }
 
 async fn log_patterns(

@@ -22,16 +22,16 @@ pub(super) fn routes() -> Vec<Route> {
         get("/v1/services", services)
             .named("listServices", "Get the rate, errors and latency of services")
             .about("With `service`, the groups are its operations. The default range is the last hour (`docs/services.md`).")
-            .without(&["sort", "limit"])
+            .without(&["sort", "limit", "whole"])
             .example_query("since=1h"),
         get("/v1/services/map", map)
             .named("getServiceMap", "Get the calls between services")
             .about("Both ends of a call must match the filters. The default range is the last hour.")
-            .without(&["sort", "limit"])
+            .without(&["sort", "limit", "whole"])
             .example_query("since=1h"),
         get("/v1/search/traces", list)
             .named("searchTraces", "List the newest or slowest traces")
-            .about("A trace is listed if one of its spans matches. The default range is the last hour.")
+            .about("A trace is listed if one of its spans matches, or with `whole` its events together. The default range is the last hour.")
             .example_query("q=outcome:error&sort=slowest&limit=10"),
         get("/v1/traces/{id}/tree", tree)
             .named("getTraceTree", "Get a trace as a tree")
@@ -60,6 +60,8 @@ struct Options {
     /// The most traces; 100 by default.
     #[schemars(range(min = 1, max = TRACES_MAX))]
     limit: Option<u32>,
+    /// With `true`, each term of the search may be met by another event of the trace.
+    whole: Option<bool>,
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -74,6 +76,11 @@ impl Options {
         if self.sort.is_some() || self.limit.is_some() {
             let message = "sort and limit apply only to GET /v1/search/traces";
             return Err(Refusal::Invalid(message.to_owned()));
+        }
+        if self.whole.is_some() {
+            return Err(Refusal::Invalid(
+                "whole applies only to GET /v1/search/traces".to_owned(),
+            ));
         }
         let mut scope =
             TimeRange::of(&self.since, &self.from, &self.to, &self.timezone)?.spans()?;
@@ -110,7 +117,8 @@ async fn list(
         options.sort.take().unwrap_or_default(),
         options.limit.take(),
     );
-    let json = service.trace_list(&caller, options.scope()?, sort, limit);
+    let is_whole = options.whole.take() == Some(true);
+    let json = service.trace_list(&caller, options.scope()?, is_whole, sort, limit);
     Ok(Typed::encoded(json.await?))
 }
 

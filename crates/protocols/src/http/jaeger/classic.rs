@@ -51,7 +51,11 @@ pub(super) fn operations(names: Vec<Name>) -> Result<Vec<u8>, Refusal> {
 /// The calls between services: all, or those from and to `service`.
 pub(super) fn dependencies(map: &Map, service: &str) -> Result<Vec<u8>, Refusal> {
     let mut calls = BTreeMap::<_, f64>::new();
-    for edge in map.edges.iter().filter(|edge| edge.via != Via::Database) {
+    for edge in map
+        .edges
+        .iter()
+        .filter(|edge| matches!(edge.via, Via::Request | Via::Message))
+    {
         if ["", &edge.from, &edge.to].contains(&service) {
             *calls.entry((&edge.from, &edge.to)).or_default() += edge.calls;
         }

@@ -186,7 +186,7 @@ impl Times {
 
     pub(super) fn selection(&self, query: &str) -> Result<Selection, Refusal> {
         let (from, to) = (Some(self.from.clone()), Some(self.to.clone()));
-        Selection::new(query.to_owned(), &TimeRange { from, to })
+        TimeRange { from, to }.selection(query.to_owned())
     }
 
     /// Adds the range to the parameters of a link.

@@ -6,6 +6,7 @@ mod events;
 mod funnel;
 mod groups;
 mod promql;
+mod services;
 mod trace;
 mod wait_for;
 
@@ -26,6 +27,9 @@ use super::arguments;
 use super::call::Call;
 use super::report::Report;
 
+const PARTIAL: &str =
+    "Some fields are left out, because the events are very large or have very many.";
+
 type Outcome = Result<Report, Refusal>;
 type Work<'a> = BoxFuture<'a, Outcome>;
 
@@ -38,13 +42,14 @@ struct Entry {
     start: for<'a> fn(JsonObject, &'a JsonObject, &'a Call) -> Work<'a>,
 }
 
-static TOOLS: LazyLock<[Entry; 11]> = LazyLock::new(|| {
+static TOOLS: LazyLock<[Entry; 12]> = LazyLock::new(|| {
     [
         entry::<describe::Describe>("describe"),
         entry::<events::Sql>("sql"),
         entry::<events::Search>("search"),
         entry::<trace::Trace>("trace"),
         entry::<events::Session>("session"),
+        entry::<services::Services>("services"),
         entry::<groups::Errors>("errors"),
         entry::<groups::Patterns>("patterns"),
         entry::<compare::Compare>("compare"),

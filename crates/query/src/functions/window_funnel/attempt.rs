@@ -5,13 +5,13 @@
 //! Of the attempts that reach the most steps the answer is the one that is first to do so.
 
 /// Most steps of a funnel: their conditions are bits of an event's mask.
-pub(crate) const STEPS_MAX: usize = 32;
+pub const STEPS_MAX: usize = 32;
 
 /// The events that may occur between two steps.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, Hash, Default, serde::Serialize, serde::Deserialize,
 )]
-pub(crate) enum Mode {
+pub enum Mode {
     /// Any other events.
     #[default]
     Ordered,
@@ -25,7 +25,7 @@ pub(crate) enum Mode {
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, Hash, Default, serde::Serialize, serde::Deserialize,
 )]
-pub(crate) enum Window {
+pub enum Window {
     /// At the first step.
     #[default]
     First,
@@ -35,13 +35,13 @@ pub(crate) enum Window {
 
 /// A funnel without its conditions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
-pub(crate) struct Rules {
+pub struct Rules {
     /// At most [`STEPS_MAX`].
-    pub(crate) steps: usize,
+    pub steps: usize,
     /// Microseconds, inclusive.
-    pub(crate) within_us: i64,
-    pub(crate) window: Window,
-    pub(crate) mode: Mode,
+    pub within_us: i64,
+    pub window: Window,
+    pub mode: Mode,
 }
 
 /// An event of one actor.
@@ -183,9 +183,9 @@ impl Search {
 }
 
 impl Mode {
-    pub(crate) const NAMES: &'static str = "ordered, strict_order, strict_increase";
+    pub const NAMES: &'static str = "ordered, strict_order, strict_increase";
 
-    pub(crate) fn from_name(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         Some(match name {
             "ordered" => Self::Ordered,
             "strict_order" => Self::StrictOrder,
@@ -196,9 +196,9 @@ impl Mode {
 }
 
 impl Window {
-    pub(crate) const NAMES: &'static str = "first, step";
+    pub const NAMES: &'static str = "first, step";
 
-    pub(crate) fn from_name(name: &str) -> Option<Self> {
+    pub fn from_name(name: &str) -> Option<Self> {
         Some(match name {
             "first" => Self::First,
             "step" => Self::Step,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use watershed_reports::Analytics as _;
 use watershed_schema::proto;
 
 use super::sets::cohort::{expected, random_events, random_request, reported, step};

@@ -5,6 +5,7 @@ use std::time::Duration;
 use serde_json::json;
 use watershed_memory::{MemoryBudget, Purpose};
 use watershed_query::{DistributionSettings, Engine, Optimization, Progress, QueryError};
+use watershed_reports::Analytics as _;
 use watershed_schema::ShardId;
 use watershed_test_support::{assert_contains, until};
 

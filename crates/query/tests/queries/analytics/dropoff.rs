@@ -1,6 +1,7 @@
 //! Drop-off finds planted causes, and nothing that happened too early, too late or to others.
 
 use serde_json::{Value, json};
+use watershed_reports::Analytics as _;
 
 use super::world::{DAY0_US, LIMITS, request, tenant, world};
 
@@ -74,4 +75,35 @@ async fn dropoff_ranks_the_planted_causes() {
         ];
         assert_eq!(Vec::from_iter(features), expected);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dropoff_follows_a_job_that_links_to_its_producers() {
+    let world = world(LIMITS).await;
+    let mut events = Vec::new();
+    for n in 0..4 {
+        let (actor, trace) = (format!("u{n}"), format!("t{n}"));
+        events.push(json!({ "timestamp": 10, "event_name": "Checkout", "actor_id": actor, "trace_id": trace }));
+    }
+    events.push(json!({ "timestamp": 50, "event_name": "Paid", "actor_id": "u3" }));
+    for (trace, links) in [
+        ("batch", json!([{ "trace_id": "t0" }, { "trace_id": "t1" }])),
+        ("of others", json!([{ "trace_id": "t9" }])),
+    ] {
+        let span = |more: Value| {
+            let mut span = json!({ "timestamp": 20, "event_type": "trace", "event_name": "mail", "trace_id": trace, "service_name": "worker" });
+            (span.as_object_mut().unwrap()).extend(more.as_object().unwrap().clone());
+            span
+        };
+        events.push(span(json!({ "data": { "kind": 5, "links": links } })));
+        events.push(span(json!({ "parent_id": "p", "error_type": trace })));
+    }
+    world.push_columns("shop", &events);
+    let steps = json!([{ "event": "Checkout" }, { "event": "Paid" }]);
+    let asked = request(json!({ "funnel": { "steps": steps, "within": "1h" }, "step": 2 }));
+    let shop = tenant("shop");
+    let answer = world.engine.dropoff(&shop, &asked, DAY0_US).await.unwrap();
+    let features = answer.features.iter();
+    let features = features.map(|one| (one.label.as_str(), one.left, one.trace_id()));
+    assert_eq!(Vec::from_iter(features), [("worker: batch", 2, "batch")]);
 }

@@ -1,5 +1,6 @@
 //! Funnels: the worked example of the semantics, and 200 random sets of events.
 
+use watershed_reports::Analytics as _;
 use watershed_schema::proto;
 
 use super::sets::funnel::{compare, expected, random_events, random_request};

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::json;
+use watershed_reports::Analytics as _;
 
 use super::sets::random::Random;
 use super::world::{

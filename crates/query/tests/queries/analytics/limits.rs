@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use watershed_query::{ErrorKind, Limits, Progress, QueryError};
+use watershed_reports::Analytics as _;
 use watershed_schema::proto;
 
 use super::world::{DAY0_US, Event, LIMITS, World, event, tenant, world};

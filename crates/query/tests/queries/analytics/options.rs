@@ -1,6 +1,7 @@
 //! Persons, local days, first events, any event and intervals, on small examples.
 
 use serde_json::{Value, json};
+use watershed_reports::Analytics as _;
 
 use super::world::{DAY_US, DAY0_US, HOUR_US, LIMITS, World, event, request, tenant, world};
 

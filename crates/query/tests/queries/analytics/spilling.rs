@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use watershed_query::{Engine, ErrorKind, Limits, Optimization, QueryError, SpillSettings};
+use watershed_reports::Analytics as _;
 use watershed_schema::ShardId;
 use watershed_test_support::{assert_contains, until};
 

@@ -1,5 +1,6 @@
 //! Counts, sums and buckets against plain loops.
 
+use watershed_reports::Analytics as _;
 use watershed_schema::proto;
 
 use super::sets::random::Random;

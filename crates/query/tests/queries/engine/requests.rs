@@ -1,9 +1,8 @@
-//! Descriptions, parameters, plans and `EXPLAIN`: their results, limits and tenants.
+//! Descriptions, parameters and `EXPLAIN`: their results, limits and tenants.
 
 use arrow::datatypes::DataType;
-use datafusion::prelude::{DataFrame, col, lit};
 use watershed_memory::MemoryBudget;
-use watershed_query::{Param, PlanQuery, SqlQuery};
+use watershed_query::{Param, SqlQuery};
 use watershed_test_support::assert_contains;
 
 use super::*;
@@ -25,14 +24,6 @@ fn statement(sql: &str, params: &[Param]) -> SqlQuery {
         sql: sql.to_owned(),
         params: params.to_vec(),
         deadline: None,
-    }
-}
-
-fn plan(build: fn(DataFrame) -> datafusion::error::Result<DataFrame>) -> PlanQuery {
-    PlanQuery {
-        tenant: tenant("a"),
-        deadline: None,
-        build: Arc::new(build),
     }
 }
 
@@ -128,56 +119,34 @@ async fn describe_refuses_what_cannot_run() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn parameters_and_plans_see_only_the_tenants_rows() {
+async fn parameters_see_only_the_tenants_rows() {
     let world = two_tenants(LIMITS).await;
     let sql = "SELECT id FROM events WHERE trace_id = $1 OR ns = $2 ORDER BY _seq";
     let params = ["trace-3", "b"].map(|text| Param::Text(text.to_owned()));
-    let same = plan(|events| {
-        let wanted = col("trace_id")
-            .eq(lit("trace-3"))
-            .or(col("ns").eq(lit("b")));
-        events
-            .filter(wanted)?
-            .sort_by(vec![col("_seq")])?
-            .select_columns(&["id"])
-    });
-    for rows in [
-        world.engine.rows(statement(sql, &params)),
-        world.engine.plan_rows(same),
-    ] {
-        let ids = texts(rows.await).await.unwrap().concat();
-        assert_eq!(ids, ["a-3", "a-14", "a-25", "a-36"]);
-    }
+    let rows = world.engine.rows(statement(sql, &params)).await;
+    assert_eq!(
+        texts(rows).await.unwrap().concat(),
+        ["a-3", "a-14", "a-25", "a-36"]
+    );
     let missing = texts(world.engine.rows(statement(sql, &params[..1])).await).await;
     assert_contains(&missing.unwrap_err().to_string(), "$2 has no value");
-    let wrong = world
-        .engine
-        .plan_rows(plan(|events| events.select_columns(&["idd"])))
-        .await;
-    assert_eq!(wrong.err().unwrap().kind(), ErrorKind::InvalidArgument);
 }
 
-/// The errors of a statement and of a plan that sort all rows, and that of describing the statement.
-async fn errors(engine: &Engine, deadline: Option<Duration>) -> [Option<QueryError>; 3] {
+/// The errors of a statement that sorts all rows, and that of describing the statement.
+async fn errors(engine: &Engine, deadline: Option<Duration>) -> [Option<QueryError>; 2] {
     let sql = "SELECT * FROM events ORDER BY id";
-    let built = plan(|events| events.sort_by(vec![col("id")]));
-    let (rows, planned, described) = tokio::join!(
+    let (rows, described) = tokio::join!(
         engine.rows(SqlQuery {
             deadline,
             ..statement(sql, &[])
         }),
-        engine.plan_rows(PlanQuery { deadline, ..built }),
         engine.describe(&tenant("a"), sql)
     );
-    [
-        texts(rows).await.err(),
-        texts(planned).await.err(),
-        described.err(),
-    ]
+    [texts(rows).await.err(), described.err()]
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn limits_apply_to_statements_plans_and_descriptions() {
+async fn limits_apply_to_statements_and_descriptions() {
     use QueryError::{Budget, Deadline, Memory, TooManyRows};
     let world = two_tenants(LIMITS).await;
     let with = |limits| {
@@ -193,11 +162,11 @@ async fn limits_apply_to_statements_plans_and_descriptions() {
             assert!(matches!(found, $errors), "{found:?}");
         };
     }
-    expect!(world.engine, None, [None, None, None]);
+    expect!(world.engine, None, [None, None]);
     expect!(
         world.engine,
         Some(Duration::ZERO),
-        [Some(Deadline { .. }), Some(Deadline { .. }), None]
+        [Some(Deadline { .. }), None]
     );
     let late = with(Limits {
         deadline: Duration::ZERO,
@@ -206,36 +175,20 @@ async fn limits_apply_to_statements_plans_and_descriptions() {
     expect!(
         late,
         Some(Duration::MAX),
-        [
-            Some(Deadline { .. }),
-            Some(Deadline { .. }),
-            Some(Deadline { .. })
-        ]
+        [Some(Deadline { .. }), Some(Deadline { .. })]
     );
     let few = with(Limits {
         rows_max: 39,
         ..LIMITS
     });
-    expect!(
-        few,
-        None,
-        [Some(TooManyRows { .. }), Some(TooManyRows { .. }), None]
-    );
+    expect!(few, None, [Some(TooManyRows { .. }), None]);
     let small = with(Limits {
         memory_bytes: 1_000,
         ..LIMITS
     });
-    expect!(
-        small,
-        None,
-        [Some(Memory { .. }), Some(Memory { .. }), None]
-    );
+    expect!(small, None, [Some(Memory { .. }), None]);
     let poor = with(LIMITS).with_memory(MemoryBudget::new(100_000));
-    expect!(
-        poor,
-        None,
-        [Some(Budget(_)), Some(Budget(_)), Some(Budget(_))]
-    );
+    expect!(poor, None, [Some(Budget(_)), Some(Budget(_))]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

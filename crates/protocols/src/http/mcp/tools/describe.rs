@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use watershed_schema::{COMPUTED, Column, Kind};
+use watershed_service::sample::Counts;
 use watershed_service::{Listing, Refusal, function_names};
 
 use super::{Outcome, Tool, without};
@@ -16,7 +17,6 @@ use crate::http::mcp::call::Call;
 use crate::http::mcp::line::Line;
 use crate::http::mcp::report::Report;
 use crate::http::mcp::rows::select;
-use crate::http::mcp::sample::{Counts, Sample};
 
 const GUIDE: &str = include_str!("guide.txt");
 /// The newest events of each type that are read, so that a frequent type hides no other.
@@ -141,7 +141,7 @@ async fn types(call: &Call, condition: &str) -> Result<Vec<Value>, Refusal> {
 
 async fn overview(call: &Call, query: &str, times: &Times, page: (usize, usize)) -> Outcome {
     let condition = times.condition(query);
-    let (mut lines, mut all) = (Vec::new(), Sample::new(call));
+    let (mut lines, mut selections) = (Vec::new(), Vec::new());
     for kind in types(call, &condition).await? {
         let name = kind["event_type"]
             .as_str()
@@ -150,9 +150,10 @@ async fn overview(call: &Call, query: &str, times: &Times, page: (usize, usize))
         let newest = format!(
             "{condition} AND event_type = '{name}' ORDER BY timestamp DESC, _shard DESC, _seq DESC LIMIT {SAMPLE_EVENTS}"
         );
-        all = all.with(call, &newest).await?;
+        selections.push(newest);
         lines.push(without(kind, &[]));
     }
+    let all = call.service.sample(&call.caller, &selections).await?;
     let mut report = Report::new(call.link("explore", &times.and(&[("q", query)])));
     if lines.is_empty() {
         report.note(times.nothing());
@@ -181,7 +182,9 @@ async fn overview(call: &Call, query: &str, times: &Times, page: (usize, usize))
     let paths = (paths.iter()).map(|(name, counts)| json!([name, examples(counts)]));
     lines.extend(stored.chain(paths));
     report.list(&lines, page, |line: &Value| Line::of(line));
-    all.note().into_iter().for_each(|note| report.note(note));
+    if all.is_partial {
+        report.note(super::PARTIAL);
+    }
     if page.0 == 0 {
         report.note(GUIDE.trim_end());
     }

@@ -38,17 +38,21 @@ impl Tool for Errors {
         let mut report = Report::new(call.link("errors", &parameters));
         if self.fingerprint.is_empty() {
             let groups = (call.service.errors(&call.caller, &selection, None, false)).await?;
-            let groups = serde_json::to_value(groups).map_err(internal)?;
+            let mut groups = serde_json::to_value(groups).map_err(internal)?;
+            for group in groups["groups"].as_array_mut().into_iter().flatten() {
+                group["search"].take();
+            }
             list(&mut report, groups, "groups", page, &times);
             return Ok(report);
         }
         let group = (call
             .service
-            .error(&call.caller, &selection, &self.fingerprint))
+            .error(&call.caller, &selection, &self.fingerprint, true))
         .await?;
         let mut group = serde_json::to_value(group).map_err(internal)?;
         let occurrences = elements(group["occurrences"].take());
-        report.summary(Line::of(&without(group, &["trend", "bucket_ms"])));
+        let search = group["search"].as_str().unwrap_or_default().to_owned();
+        report.summary(Line::of(&without(group, &["trend", "bucket_ms", "search"])));
         // The stack traces of a group are alike.
         for (index, event) in occurrences.into_iter().take(OCCURRENCES).enumerate() {
             report.summary(match index {
@@ -57,8 +61,7 @@ impl Tool for Errors {
             });
         }
         report.note(format!(
-            "After the group come its newest occurrences. For all, call search with error_fingerprint:{}",
-            self.fingerprint
+            "After the group come its newest occurrences. For all, call search with {search}"
         ));
         Ok(report)
     }

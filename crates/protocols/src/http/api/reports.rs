@@ -1,0 +1,121 @@
+//! Outliers, web vitals, and the lists of persons and sessions.
+
+use axum::extract::State;
+use schemars::JsonSchema;
+use serde::Deserialize;
+use watershed_service::{Outliers, Persons, SessionSummary, TimeRange, WebVitals};
+
+use crate::http::answer::Json;
+use crate::http::openapi::{Route, get, post, tagged};
+use crate::http::typed::{ApiError, InQuery, JsonBody};
+use crate::http::{Authenticated, Context};
+
+pub(super) fn routes() -> Vec<Route> {
+    let routes = [
+        get("/v1/outliers", outliers)
+            .named("findOutliers", "Find the fields that set some events apart")
+            .about("The default range is the last hour (`docs/services.md`).")
+            .example_query("q=is_request:true&selection=duration_ms:>1s"),
+        get("/v1/web-vitals", web_vitals)
+            .named("getWebVitals", "Get the 75th percentile of each web vital")
+            .about("The default range is the last hour (`docs/browser.md`).")
+            .example_query("since=1d&by=http_route"),
+        get("/v1/persons", persons)
+            .named("listPersons", "List the most recently seen persons")
+            .about("The default range is the last hour (`docs/persons.md`).")
+            .example_query("since=14d"),
+        post("/v1/search/sessions", sessions)
+            .named("searchSessions", "List the 100 most recently active sessions")
+            .about("Each term of the search may be met by another event of a session. The default range is the last hour.")
+            .example_body(r#"{"q": "event_type:page is_error:true", "since": "1d"}"#),
+    ];
+    tagged("Reports", routes)
+}
+
+/// A request with a search, a range and these further members.
+macro_rules! request {
+    ($name:ident { $($members:tt)* }) => {
+        #[derive(Default, Deserialize, JsonSchema)]
+        #[serde(default, deny_unknown_fields)]
+        struct $name {
+            /// A search, such as `service_name:cart level:>=warn "timed out"` (`docs/search.md`).
+            q: String,
+            since: String,
+            from: String,
+            to: String,
+            timezone: String,
+            $($members)*
+        }
+
+        impl $name {
+            fn events(&self) -> Result<watershed_service::Selection, watershed_service::Refusal> {
+                TimeRange::of(&self.since, &self.from, &self.to, &self.timezone)?.selection(self.q.clone())
+            }
+        }
+    };
+}
+
+request!(OutliersRequest {
+    /// A search for the unusual ones among the events, such as `duration_ms:>1s`.
+    selection: String,
+});
+request!(WebVitalsRequest {
+    /// A field that splits the page views, such as `http_route`.
+    by: Option<String>,
+    /// Splits them into steps of time of this length.
+    #[schemars(range(min = 1))]
+    step_ms: Option<u32>,
+});
+request!(PersonsRequest {
+    /// An id, or a part of a user id, name or e-mail address. It replaces the search and the range.
+    who: String,
+});
+request!(SessionsSearch {
+    /// Up to 200 sessions. They replace the search and the range.
+    ids: Option<Vec<String>>,
+});
+
+async fn outliers(
+    State(Context { service, .. }): State<Context>,
+    InQuery(request): InQuery<OutliersRequest>,
+    caller: Authenticated,
+) -> Result<Json<Outliers>, ApiError> {
+    let events = request.events()?;
+    Ok(Json(
+        service
+            .outliers(&caller, &events, &request.selection)
+            .await?,
+    ))
+}
+
+async fn web_vitals(
+    State(Context { service, .. }): State<Context>,
+    InQuery(request): InQuery<WebVitalsRequest>,
+    caller: Authenticated,
+) -> Result<Json<WebVitals>, ApiError> {
+    let (events, by) = (request.events()?, request.by.as_deref());
+    Ok(Json(
+        service
+            .web_vitals(&caller, &events, by, request.step_ms)
+            .await?,
+    ))
+}
+
+async fn persons(
+    State(Context { service, .. }): State<Context>,
+    InQuery(request): InQuery<PersonsRequest>,
+    caller: Authenticated,
+) -> Result<Json<Persons>, ApiError> {
+    let events = request.events()?;
+    Ok(Json(service.persons(&caller, &events, &request.who).await?))
+}
+
+async fn sessions(
+    State(Context { service, .. }): State<Context>,
+    caller: Authenticated,
+    body: JsonBody<SessionsSearch>,
+) -> Result<Json<Vec<SessionSummary>>, ApiError> {
+    let request = body.parse()?;
+    let (events, ids) = (request.events()?, request.ids.as_deref());
+    Ok(Json(service.sessions(&caller, &events, ids).await?))
+}

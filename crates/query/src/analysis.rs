@@ -1,0 +1,32 @@
+//! The parts from which a report builds a plan over `events`, and the way in which that plan is run.
+//!
+//! A client's text becomes a literal or, for conditions, an expression, never a part of SQL.
+#![expect(
+    clippy::missing_errors_doc,
+    reason = "all fail with a `QueryError` that names the field of the request"
+)]
+
+pub mod field;
+pub mod filter;
+pub(crate) mod json_paths;
+pub mod range;
+pub mod run;
+pub mod source;
+
+pub use crate::computed::Needs;
+pub use crate::computed::row::{is_identity_call, is_product_event};
+pub use crate::functions::arena::Texts;
+pub use crate::functions::calendar::{Calendar, Grain};
+pub use crate::functions::percentile::{Percentile, percentile};
+pub use crate::functions::value_counts::{VALUES_MAX, ValueCount, ValueCounts};
+pub use crate::functions::window_funnel::attempt::{Mode, Rules, STEPS_MAX, Window};
+pub use crate::functions::zone::Zone;
+pub use crate::functions::{CohortRetention, CohortRule, EXACT_SUM, TIME_BUCKET, WindowFunnel};
+pub use crate::runtime::Attempts;
+
+/// Longest path of a field, bytes.
+const FIELD_BYTES_MAX: usize = 1_024;
+/// Longest condition, bytes.
+const FILTER_BYTES_MAX: usize = 16 << 10;
+/// Most conditions of one list.
+const FILTERS_MAX: usize = 32;

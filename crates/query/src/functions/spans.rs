@@ -1,0 +1,166 @@
+//! The functions behind the figures of spans. The state of the aggregates is JSON of [`Tallies`].
+
+use std::sync::{Arc, LazyLock};
+
+use arrow::array::{ArrayRef, AsArray as _, Float64Array, Int64Array};
+use arrow::datatypes::DataType::{self, Boolean, Float64, Int64, Utf8};
+use arrow::datatypes::Float64Type;
+use datafusion::common::{Result, ScalarValue, exec_datafusion_err};
+use datafusion::logical_expr::{
+    Accumulator, AggregateUDF, ColumnarValue, ScalarUDF, Volatility, create_udaf, create_udf,
+};
+use watershed_traces::{Bins, Requests, Tallies, span_kind, span_weight};
+
+use super::map_values;
+
+/// OTLP's number of the kind in a span's `data`.
+pub(crate) static SPAN_KIND: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
+    of_data("_span_kind", Int64, |data| {
+        let kinds = texts(data).map(|data| i64::from(span_kind(data)));
+        Arc::new(Int64Array::from_iter_values(kinds))
+    })
+});
+/// The number of spans that the one with this `data` represents.
+pub(crate) static SPAN_WEIGHT: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
+    of_data("_span_weight", Float64, |data| {
+        Arc::new(Float64Array::from_iter_values(texts(data).map(span_weight)))
+    })
+});
+
+fn texts(data: &ArrayRef) -> impl Iterator<Item = &str> {
+    data.as_string::<i32>()
+        .iter()
+        .map(Option::unwrap_or_default)
+}
+
+fn of_data(name: &str, returns: DataType, read: fn(&ArrayRef) -> ArrayRef) -> Arc<ScalarUDF> {
+    let invoke = move |data: &[ColumnarValue]| map_values(&data[0], |data| Ok(read(data)));
+    let invoke = Arc::new(invoke);
+    Arc::new(create_udf(
+        name,
+        vec![Utf8],
+        returns,
+        Volatility::Immutable,
+        invoke,
+    ))
+}
+
+/// Adds the arguments of an aggregate to its state.
+type Update = fn(&mut Tallies, &[ArrayRef]);
+
+pub(super) fn aggregates() -> [AggregateUDF; 3] {
+    let request = [Utf8, Utf8, Utf8, Int64, Float64, Boolean];
+    let with = |more: &[DataType]| [&request[..], more].concat();
+    [
+        aggregate("_requests", with(&[Float64]), Utf8, |tallies, columns| {
+            tallies.add(&requests(columns, columns[6].as_primitive()));
+        }),
+        // `watershed services` of release 0.1.2 passes all spans, whether each is a root, and its `data`.
+        aggregate(
+            "_request_tallies",
+            with(&[Boolean, Utf8]),
+            Utf8,
+            |tallies, columns| {
+                let spans = columns[6].as_boolean().iter().zip(texts(&columns[7]));
+                let weights = spans.map(|(is_root, data)| {
+                    let is_counted = is_root == Some(true) || matches!(span_kind(data), 2 | 5);
+                    is_counted.then(|| span_weight(data))
+                });
+                tallies.add(&requests(columns, &weights.collect()));
+            },
+        ),
+        aggregate(
+            "_bins_percentile",
+            vec![Float64; 5],
+            Float64,
+            |tallies, columns| {
+                let [percent, weight, spans, shortest_ms, longest_ms] =
+                    [0, 1, 2, 3, 4].map(|at| columns[at].as_primitive::<Float64Type>());
+                tallies.add_bins(&Bins {
+                    percent,
+                    weight,
+                    spans,
+                    shortest_ms,
+                    longest_ms,
+                });
+            },
+        ),
+    ]
+}
+
+fn requests<'a>(columns: &'a [ArrayRef], weight: &'a Float64Array) -> Requests<'a> {
+    Requests {
+        group: [0, 1, 2].map(|at| columns[at].as_string()),
+        step: columns[3].as_primitive(),
+        duration_ms: columns[4].as_primitive(),
+        is_failed: columns[5].as_boolean(),
+        weight,
+    }
+}
+
+/// The result is the state if it is a text, and else the percentile.
+fn aggregate(name: &str, takes: Vec<DataType>, returns: DataType, update: Update) -> AggregateUDF {
+    let is_percentile = returns == Float64;
+    let start = move |_: datafusion::logical_expr::function::AccumulatorArgs<'_>| {
+        let tallies = Tallies::default();
+        Ok(Box::new(Counter {
+            tallies,
+            update,
+            is_percentile,
+        }) as Box<dyn Accumulator>)
+    };
+    let (returns, state) = (Arc::new(returns), Arc::new(vec![Utf8]));
+    create_udaf(
+        name,
+        takes,
+        returns,
+        Volatility::Immutable,
+        Arc::new(start),
+        state,
+    )
+}
+
+#[derive(Debug)]
+struct Counter {
+    tallies: Tallies,
+    update: Update,
+    is_percentile: bool,
+}
+
+impl Counter {
+    fn json(&self) -> Result<ScalarValue> {
+        let json = serde_json::to_string(&self.tallies);
+        Ok((json.map_err(|error| exec_datafusion_err!("tallies: {error}"))?).into())
+    }
+}
+
+impl Accumulator for Counter {
+    fn update_batch(&mut self, columns: &[ArrayRef]) -> Result<()> {
+        (self.update)(&mut self.tallies, columns);
+        Ok(())
+    }
+
+    fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
+        for state in states[0].as_string::<i32>().iter().flatten() {
+            let other = serde_json::from_str(state);
+            (self.tallies).merge(&other.map_err(|error| exec_datafusion_err!("tallies: {error}"))?);
+        }
+        Ok(())
+    }
+
+    fn state(&mut self) -> Result<Vec<ScalarValue>> {
+        Ok(vec![self.json()?])
+    }
+
+    fn evaluate(&mut self) -> Result<ScalarValue> {
+        if self.is_percentile {
+            return Ok(self.tallies.percentile().into());
+        }
+        self.json()
+    }
+
+    fn size(&self) -> usize {
+        // The JSON exists beside the lists.
+        size_of::<Self>() + 2 * self.tallies.bytes()
+    }
+}

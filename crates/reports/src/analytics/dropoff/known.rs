@@ -1,0 +1,125 @@
+//! Features that an actor had at the previous step. Later ones could be effects of going on.
+
+use std::collections::BTreeMap;
+
+use datafusion::prelude::{col, lit};
+use serde_json::{Map, Value};
+use watershed_query::QueryError;
+use watershed_query::analysis::field::Field;
+use watershed_query::analysis::is_identity_call;
+use watershed_query::analysis::range::Range;
+use watershed_schema::Column;
+
+use super::features::{Features, Kind};
+use super::subjects::{Event, Scans, Subjects};
+use crate::analytics::funnel::Funnel;
+
+/// The columns of the step's event that are compared.
+pub(super) const CONTEXT: [&str; 9] = [
+    "browser_name",
+    "os_name",
+    "device_type",
+    "geo_country",
+    "campaign_name",
+    "campaign_source",
+    "campaign_medium",
+    "referrer_host",
+    "ab_variant",
+];
+/// Longer values are free text, which actors do not share.
+const VALUE_BYTES_MAX: usize = 100;
+/// An estimate of the memory of one trait, without its texts.
+const TRAIT_BYTES: usize = 128;
+
+pub(super) async fn add(
+    funnel: &Funnel,
+    subjects: &Subjects,
+    scans: &mut Scans<'_>,
+    features: &mut Features,
+) -> Result<(), QueryError> {
+    let mut texts = vec![funnel.actor.clone(), col(Column::Properties.name())];
+    for name in CONTEXT {
+        texts.push(Field::of("context", name)?.text());
+    }
+    let take = |event: &Event<'_>| {
+        let [actor, properties] = event.texts();
+        let subject = actor.and_then(|actor| subjects.find(actor));
+        let Some(subject) = subject.filter(|subject| subject.reached_us == event.at_us()) else {
+            return 0;
+        };
+        let properties = members(properties).filter_map(|(key, value)| {
+            Some((Kind::Property, format!("properties.{key} = {}", value?)))
+        });
+        let context = CONTEXT.iter().zip(2..).filter_map(|(name, place)| {
+            Some((Kind::Context, format!("{name} = {}", event.text(place)?)))
+        });
+        let all = properties.chain(context);
+        all.map(|(kind, label)| features.add(subject, kind, label, None))
+            .sum()
+    };
+    let is_step = funnel.steps[funnel.steps.len() - 2].condition(scans.source)?;
+    scans.events(subjects.range(), is_step, texts, take).await?;
+    add_traits(funnel, subjects, scans, features).await
+}
+
+async fn add_traits(
+    funnel: &Funnel,
+    subjects: &Subjects,
+    scans: &mut Scans<'_>,
+    features: &mut Features,
+) -> Result<(), QueryError> {
+    let mut latest = BTreeMap::<(u32, String), (i64, Option<String>)>::new();
+    let take = |event: &Event<'_>| {
+        let [actor, traits] = event.texts();
+        let subject = actor.and_then(|actor| subjects.find(actor));
+        let Some(subject) = subject.filter(|subject| event.at_us() <= subject.reached_us) else {
+            return 0;
+        };
+        let mut bytes = 0;
+        for (key, value) in members(traits) {
+            let sent = (event.at_us(), value);
+            let known = latest
+                .entry((subject.number, key))
+                .or_insert_with_key(|(_, key)| {
+                    bytes += TRAIT_BYTES + key.len() + VALUE_BYTES_MAX;
+                    (i64::MIN, None)
+                });
+            if sent > *known {
+                *known = sent;
+            }
+        }
+        bytes
+    };
+    let is_identify = is_identity_call().and(col(Column::EventName.name()).eq(lit("identify")));
+    let texts = vec![funnel.actor.clone(), col(Column::Traits.name())];
+    let ever = Range {
+        from_us: None,
+        ..subjects.range()
+    };
+    scans.events(ever, is_identify, texts, take).await?;
+    // The features take over the memory of the traits.
+    for ((number, key), (_, value)) in latest {
+        if let Some(value) = value {
+            features.add(
+                subjects.get(number),
+                Kind::Trait,
+                format!("person.{key} = {value}"),
+                None,
+            );
+        }
+    }
+    Ok(())
+}
+
+/// The keys of a JSON object, with their values if those are short and not nested.
+fn members(json: Option<&str>) -> impl Iterator<Item = (String, Option<String>)> {
+    let object = json.and_then(|json| serde_json::from_str::<Map<String, Value>>(json).ok());
+    object.into_iter().flatten().map(|(key, value)| {
+        let text = match value {
+            Value::String(text) => Some(text),
+            Value::Bool(_) | Value::Number(_) => Some(value.to_string()),
+            Value::Null | Value::Array(_) | Value::Object(_) => None,
+        };
+        (key, text.filter(|text| text.len() <= VALUE_BYTES_MAX))
+    })
+}

@@ -1,0 +1,232 @@
+//! The errors, slow requests and releases that an actor met after the previous step.
+//!
+//! Telemetry belongs to an actor through its own ids, through a session that has an event of the
+//! actor, or through a trace that has an event which belongs to the actor in one of those two ways.
+//! A job that starts a trace of its own belongs to the actors of the traces that it links to.
+
+use std::collections::BTreeSet;
+
+use datafusion::logical_expr::Expr;
+use datafusion::prelude::col;
+use watershed_query::QueryError;
+use watershed_query::analysis::Texts;
+use watershed_query::analysis::field::Field;
+use watershed_query::analysis::range::Range;
+use watershed_schema::Column;
+use watershed_traces::tree::Link;
+
+use super::features::{Features, Kind};
+use super::subjects::{Event, Scans, Subject, Subjects};
+use crate::analytics::funnel::Funnel;
+
+/// The clocks of a browser and a server differ, so a request may seem to precede its cause.
+const SKEW_US: i64 = 2_000_000;
+const LINK_BYTES: usize = 24;
+
+/// An exception that was handled can be a reason too.
+pub(super) const HAS_FAILED: &str = "is_error OR error_type IS NOT NULL";
+/// A request, or a call that a service or a page has made.
+pub(super) const IS_SLOW: &str = "duration_ms > 1000 AND (is_request OR span_kind = 'client' \
+    OR snippet_initiator IN ('fetch', 'xmlhttprequest'))";
+
+const STARTS_TRACE: &str = "is_request AND parent_id IS NULL";
+
+/// The actors that have each session or trace.
+#[derive(Default)]
+struct Links {
+    ids: Texts,
+    actors: BTreeSet<(u32, u32)>,
+}
+
+impl Links {
+    /// Returns the bytes that this adds.
+    fn add(&mut self, id: &str, subject: Subject) -> usize {
+        let before = self.ids.size();
+        let is_new = self.actors.insert((self.ids.add(id), subject.number));
+        self.ids.size() - before + usize::from(is_new) * LINK_BYTES
+    }
+
+    fn of(&self, id: Option<&str>) -> impl Iterator<Item = u32> {
+        let id = id.and_then(|id| self.ids.find(id)).into_iter();
+        id.flat_map(|id| self.actors.range((id, 0)..=(id, u32::MAX)))
+            .map(|(_, actor)| *actor)
+    }
+}
+
+struct Owners<'a> {
+    subjects: &'a Subjects,
+    sessions: Links,
+    traces: Links,
+    jobs: Links,
+}
+
+impl Owners<'_> {
+    /// The actors that met an event whose first texts are its actor, session and trace.
+    fn of(&self, event: &Event<'_>, follows_traces: bool) -> Vec<Subject> {
+        let [actor, session, trace] = event.texts();
+        let own = actor.and_then(|actor| self.subjects.find(actor));
+        // On a shared device, an event with an actor is that actor's alone.
+        let trace = trace.filter(|_| follows_traces && own.is_none());
+        let linked = (self.sessions.of(session.filter(|_| actor.is_none())))
+            .chain(self.traces.of(trace))
+            .chain(self.jobs.of(trace));
+        let all = own
+            .into_iter()
+            .chain(linked.map(|number| self.subjects.get(number)));
+        all.filter(|one| (one.reached_us - SKEW_US..=one.until_us).contains(&event.at_us()))
+            .collect()
+    }
+
+    /// Finds the traces whose root links to a trace of an actor.
+    async fn find_jobs(&mut self, range: Range, scans: &mut Scans<'_>) -> Result<(), QueryError> {
+        let links = Field::Path(Column::Data.name(), "links".to_owned()).text();
+        let is_job = (scans.source.condition(STARTS_TRACE)?).and(links.clone().is_not_null());
+        let take = |event: &Event<'_>| {
+            let [Some(trace), links] = event.texts() else {
+                return 0;
+            };
+            let links = Link::all(links);
+            let actors = (links.iter()).flat_map(|link| self.traces.of(Some(&link.trace_id)));
+            actors
+                .map(|number| self.jobs.add(trace, self.subjects.get(number)))
+                .sum()
+        };
+        let texts = vec![column(Column::TraceId), links];
+        scans.events(range, is_job, texts, take).await
+    }
+}
+
+fn column(column: Column) -> Expr {
+    col(column.name())
+}
+
+pub(super) async fn add(
+    funnel: &Funnel,
+    subjects: &Subjects,
+    scans: &mut Scans<'_>,
+    features: &mut Features,
+) -> Result<(), QueryError> {
+    let ids = vec![
+        funnel.actor.clone(),
+        column(Column::SessionId),
+        column(Column::TraceId),
+    ];
+    let [has_actor, has_session, has_trace] = [0, 1, 2].map(|id| ids[id].clone().is_not_null());
+    let mut range = subjects.range();
+    range.from_us = range.from_us.map(|from_us| from_us - SKEW_US);
+    let mut owners = Owners {
+        subjects,
+        sessions: Links::default(),
+        traces: Links::default(),
+        jobs: Links::default(),
+    };
+
+    let take = |event: &Event<'_>| {
+        let [actor, session] = event.texts();
+        let link = session.zip(actor.and_then(|actor| subjects.find(actor)));
+        link.map_or(0, |(session, subject)| {
+            owners.sessions.add(session, subject)
+        })
+    };
+    let whole = Range {
+        from_us: funnel.range.from_us,
+        ..range
+    };
+    scans
+        .events(
+            whole,
+            has_actor.clone().and(has_session.clone()),
+            ids[..2].to_vec(),
+            take,
+        )
+        .await?;
+
+    let take = |event: &Event<'_>| {
+        let trace = event.text(2).unwrap_or_default();
+        let subjects = owners.of(event, false).into_iter();
+        subjects
+            .map(|subject| owners.traces.add(trace, subject))
+            .sum()
+    };
+    let is_linked = has_actor.or(has_session);
+    scans
+        .events(
+            range,
+            is_linked.clone().and(has_trace.clone()),
+            ids.clone(),
+            take,
+        )
+        .await?;
+
+    owners.find_jobs(range, scans).await?;
+
+    let source = scans.source;
+    let (is_error, is_slow) = (source.condition(HAS_FAILED)?, source.condition(IS_SLOW)?);
+    let is_signal =
+        (is_error.clone().or(is_slow.clone())).or(column(Column::ServiceVersion).is_not_null());
+    let as_text = |value| datafusion::logical_expr::cast(value, arrow::datatypes::DataType::Utf8);
+    let details = SIGNAL.map(column).into_iter().chain([is_error, is_slow]);
+    let texts = ids.into_iter().chain(details.map(as_text)).collect();
+    let take = |event: &Event<'_>| {
+        let mut bytes = 0;
+        for subject in owners.of(event, true) {
+            for (kind, label) in signals(event) {
+                bytes += features.add(subject, kind, label, event.text(2));
+            }
+        }
+        bytes
+    };
+    scans
+        .events(range, is_signal.and(is_linked.or(has_trace)), texts, take)
+        .await
+}
+
+/// The columns that [`signals`] reads between the three ids and the two conditions.
+const SIGNAL: [Column; 7] = [
+    Column::EventType,
+    Column::EventName,
+    Column::ServiceName,
+    Column::ServiceVersion,
+    Column::ErrorType,
+    Column::HttpStatus,
+    Column::HttpPath,
+];
+
+fn signals(event: &Event<'_>) -> impl Iterator<Item = (Kind, String)> {
+    let [
+        _,
+        _,
+        _,
+        kind,
+        name,
+        service,
+        version,
+        error_type,
+        status,
+        path,
+        is_error,
+        is_slow,
+    ] = event.texts();
+    let is_span = kind == Some("trace");
+    let service = service.unwrap_or(if is_span {
+        "unknown service"
+    } else {
+        "browser"
+    });
+    // The name of a server span has its route, in which ids are placeholders.
+    let named = name.filter(|name| is_span && name.contains('/'));
+    let route = named.or(path).or(name).unwrap_or_default();
+    let error = (is_error == Some("true")).then(|| match (error_type, status) {
+        (Some(error), _) if Some(error) != status => {
+            (Kind::Exception, format!("{service}: {error}"))
+        }
+        (_, Some(status)) => (Kind::Failure, format!("{service}: {status} from {route}")),
+        _ => (
+            Kind::Failure,
+            format!("{service}: {}", name.unwrap_or_default()),
+        ),
+    });
+    let slow = (is_slow == Some("true")).then(|| (Kind::Slow, format!("{service}: {route}")));
+    let release = version.map(|version| (Kind::Release, format!("{service}@{version}")));
+    [error, slow, release].into_iter().flatten()
+}

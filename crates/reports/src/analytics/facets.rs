@@ -1,0 +1,231 @@
+//! Facets: the frequent values of several fields and a histogram by outcome, from one scan.
+
+use std::collections::BTreeMap;
+
+use arrow::array::{AsArray as _, RecordBatch};
+use arrow::datatypes::Int64Type;
+use futures::TryStreamExt as _;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use watershed_query::analysis::field::Field;
+use watershed_query::analysis::range::{self, Range};
+use watershed_query::analysis::{VALUES_MAX, ValueCounts, filter};
+use watershed_query::{QueryError, search_field};
+use watershed_schema::Kind;
+
+use watershed_traces::literal;
+
+use crate::Reader;
+
+const FIELDS_MAX: usize = 32;
+const LIMIT_DEFAULT: usize = 10;
+const LIMIT_MAX: usize = 1000;
+const BUCKETS_MAX: u16 = 1000;
+
+/// The histogram counts one integer per event: its bucket times `FLAGS`, plus these bits.
+const ERROR: i64 = 1;
+const SUCCESS: i64 = 2;
+const FLAG_BITS: u32 = 2;
+const FLAGS: i64 = 1 << FLAG_BITS;
+const _: () = assert!(
+    BUCKETS_MAX as i64 * FLAGS <= VALUES_MAX as i64,
+    "the histogram must be exact"
+);
+
+/// The events and fields to count.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct FacetsRequest {
+    /// Columns, paths such as `properties.plan`, or other fields of a search such as `service`.
+    #[schemars(length(max = FIELDS_MAX))]
+    fields: Vec<String>,
+    filters: Vec<String>,
+    since: String,
+    from: String,
+    to: String,
+    timezone: String,
+    /// Values per field; 10 by default.
+    #[schemars(range(min = 1, max = LIMIT_MAX))]
+    limit: Option<usize>,
+    /// The width of the histogram's buckets, of which there may be 1 000. It requires `since` or
+    /// `from`. Without it there is no histogram.
+    #[schemars(range(min = 1))]
+    bucket_ms: Option<u64>,
+}
+
+/// The counts.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct FacetsResponse {
+    /// The matching events.
+    total: i64,
+    facets: Vec<Facet>,
+    /// Buckets that have events, by time.
+    histogram: Vec<Bucket>,
+}
+
+/// The frequent values of a field. Counts are exact for up to 4 096 distinct values.
+#[derive(Debug, Serialize, JsonSchema)]
+struct Facet {
+    field: String,
+    #[serde(flatten)]
+    counts: ValueCounts,
+}
+
+/// Exact counts by outcome. Errors are the events with `is_error`.
+#[derive(Debug, Default, Serialize, JsonSchema)]
+#[schemars(rename = "OutcomeBucket")]
+struct Bucket {
+    /// RFC 3339.
+    start: String,
+    success: u64,
+    error: u64,
+    other: u64,
+}
+
+impl Reader {
+    /// Counts the frequent values of fields among the events that match a search.
+    pub async fn facets(&self, request: &FacetsRequest) -> Result<FacetsResponse, QueryError> {
+        let limit = request.limit.unwrap_or(LIMIT_DEFAULT);
+        if !(1..=LIMIT_MAX).contains(&limit) {
+            let message = format!("{limit} is not between 1 and {LIMIT_MAX}");
+            return Err(QueryError::invalid("limit", message));
+        }
+        let now_us = chrono::Utc::now().timestamp_micros();
+        let mut range = range_of!(request, now_us)?;
+        let histogram = request
+            .bucket_ms
+            .map(|width| Histogram::new(width, range.from_us, *range.to_us.get_or_insert(now_us)))
+            .transpose()?;
+        // This parses the filters, which needs the stack of a query thread.
+        let owned = request.clone();
+        let sql = self
+            .engine
+            .run_query(|_| async move { statement(&owned, range, histogram) })
+            .await?;
+        let batches: Vec<RecordBatch> = self.batches(&sql).await?.try_collect().await?;
+        let row = batches.iter().find(|batch| batch.num_rows() > 0);
+        let row = row.ok_or_else(|| internal("the aggregate returned no row"))?;
+        let counts = |column: usize| {
+            serde_json::from_str::<ValueCounts>(row.column(column).as_string::<i32>().value(0))
+                .map_err(internal)
+        };
+        let mut facets = Vec::new();
+        for (index, field) in request.fields.iter().enumerate() {
+            let mut counts = counts(index + 1)?;
+            counts.values.truncate(limit);
+            facets.push(Facet {
+                field: field.clone(),
+                counts,
+            });
+        }
+        Ok(FacetsResponse {
+            total: row.column(0).as_primitive::<Int64Type>().value(0),
+            histogram: match histogram {
+                Some(histogram) => histogram.buckets(counts(facets.len() + 1)?)?,
+                None => Vec::new(),
+            },
+            facets,
+        })
+    }
+}
+
+fn statement(
+    request: &FacetsRequest,
+    range: Range,
+    histogram: Option<Histogram>,
+) -> Result<String, QueryError> {
+    if request.fields.len() > FIELDS_MAX {
+        let message = format!("{} fields, limit {FIELDS_MAX}", request.fields.len());
+        return Err(QueryError::invalid("fields", message));
+    }
+    let mut values = Vec::new();
+    for (index, name) in request.fields.iter().enumerate() {
+        let value = match Field::of(&format!("fields[{index}]"), name) {
+            Err(unknown) => search_field(name).or(Err(unknown))?,
+            // Most files store these as dictionaries, whose keys are cheaper to count.
+            Ok(Field::Column(column)) if column.kind() == Kind::Text => {
+                format!(
+                    "arrow_cast(\"{}\", 'Dictionary(Int32, Utf8)')",
+                    column.name()
+                )
+            }
+            Ok(Field::Column(column)) => format!("\"{}\"", column.name()),
+            Ok(Field::Computed(name)) => format!("\"{name}\""),
+            Ok(Field::Path(column, path)) => {
+                format!("json_get(\"{column}\", {})", literal(&path))
+            }
+        };
+        values.push(value);
+    }
+    values.extend(histogram.map(Histogram::key));
+    let (mut counts, mut columns) = (vec!["count(*)".to_owned()], vec!["1".to_owned()]);
+    for (index, value) in values.iter().enumerate() {
+        counts.push(format!("value_counts(facet_{index})"));
+        columns.push(format!("{value} AS facet_{index}"));
+    }
+    let mut conditions = vec![range::sql(range)];
+    // The line break ends a trailing `--` comment.
+    let filters = filter::check("filters", &request.filters)?;
+    conditions.extend(filters.iter().map(|filter| format!("({filter}\n)")));
+    Ok(format!(
+        "SELECT {} FROM (SELECT {} FROM events WHERE {})",
+        counts.join(", "),
+        columns.join(", "),
+        conditions.join(" AND ")
+    ))
+}
+
+/// Buckets that begin at multiples of their width.
+#[derive(Clone, Copy)]
+struct Histogram {
+    start_us: i64,
+    width_us: i64,
+}
+
+impl Histogram {
+    fn new(width_ms: u64, from_us: Option<i64>, to_us: i64) -> Result<Self, QueryError> {
+        let invalid = |message: String| QueryError::invalid("bucket_ms", message);
+        let from_us = from_us.ok_or_else(|| invalid("requires since or from".to_owned()))?;
+        if width_ms == 0 {
+            return Err(invalid("0 is too small, the minimum is 1".to_owned()));
+        }
+        let width_us = i64::try_from(width_ms.saturating_mul(1000)).unwrap_or(i64::MAX);
+        let start_us = from_us.saturating_sub(from_us.rem_euclid(width_us));
+        let buckets = to_us.saturating_sub(start_us) / width_us + 1;
+        if buckets > BUCKETS_MAX.into() {
+            return Err(invalid(format!(
+                "{width_ms} gives {buckets} buckets, limit {BUCKETS_MAX}"
+            )));
+        }
+        Ok(Self { start_us, width_us })
+    }
+
+    fn key(self) -> String {
+        let Self { start_us, width_us } = self;
+        format!(
+            "(((CAST(timestamp AS BIGINT) - ({start_us})) / {width_us}) << {FLAG_BITS}) \
+             | ({ERROR} * CAST(is_error AS BIGINT) + {SUCCESS} * CAST((outcome = 'success') IS TRUE AS BIGINT))"
+        )
+    }
+
+    fn buckets(self, counts: ValueCounts) -> Result<Vec<Bucket>, QueryError> {
+        let mut buckets = BTreeMap::new();
+        for entry in counts.values {
+            let key: i64 = entry.value.parse().map_err(internal)?;
+            let bucket = buckets.entry(key / FLAGS).or_insert_with(|| Bucket {
+                start: range::text(self.start_us + key / FLAGS * self.width_us),
+                ..Bucket::default()
+            });
+            match key % FLAGS {
+                0 => bucket.other += entry.count,
+                SUCCESS => bucket.success += entry.count,
+                _ => bucket.error += entry.count,
+            }
+        }
+        Ok(buckets.into_values().collect())
+    }
+}
+
+fn internal(error: impl std::fmt::Display) -> QueryError {
+    QueryError::Internal(format!("facets: {error}"))
+}

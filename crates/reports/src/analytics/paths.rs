@@ -1,0 +1,114 @@
+//! Paths: the most frequent sequences of events after or before an event.
+
+use std::cmp::Reverse;
+
+use datafusion::prelude::{coalesce, col, lit, when};
+use watershed_query::QueryError;
+use watershed_query::analysis::field::{self, Actor, Field};
+use watershed_query::analysis::filter;
+use watershed_query::analysis::range::Range;
+use watershed_schema::{Column, EventType, proto};
+
+use super::journeys::{Collected, Entry, Journeys, gap_us};
+use super::statistics::share;
+use super::step::Step;
+use super::{LISTED_MAX, count_or};
+
+const DEPTH_MAX: u32 = 10;
+
+#[derive(Debug)]
+pub(super) struct Paths {
+    pub(super) journeys: Journeys,
+    gap_us: i64,
+    is_before: bool,
+    depth: usize,
+    limit: usize,
+}
+
+impl Paths {
+    pub(super) fn of(request: &proto::PathsRequest, now_us: i64) -> Result<Self, QueryError> {
+        if !["", "after", "before"].contains(&request.direction.as_str()) {
+            let message = format!("{:?} is not one of after, before", request.direction);
+            return Err(QueryError::invalid("direction", message));
+        }
+        let step = Step::of("event", request.event.as_ref())?;
+        let actor = Actor::of(&request.actor)?;
+        let (field, is_page) = match request.label.as_str() {
+            "page" => ("http_route", true),
+            field => (field, false),
+        };
+        let mut label = Field::optional("label", field)?.as_ref().map(Field::text);
+        if let Some(route) = label.as_mut().filter(|_| is_page) {
+            let is_view = col(Column::EventType.name()).eq(lit(EventType::Page.as_str()));
+            *route = when(is_view, route.clone())
+                .end()
+                .map_err(QueryError::internal)?;
+        }
+        let filters = filter::check("filters", &request.filters)?;
+        let name = col(Column::EventName.name());
+        Ok(Self {
+            gap_us: gap_us(&request.gap)?,
+            is_before: request.direction == "before",
+            depth: count_or("depth", request.depth, 3, DEPTH_MAX)?,
+            limit: count_or("limit", request.limit, 10, LISTED_MAX)?,
+            journeys: Journeys {
+                needs: field::needs(&[&actor.field, field], filters.iter().chain(&step.filters)),
+                actor: actor.id,
+                label: Some(match label {
+                    Some(label) => coalesce(vec![label, name]),
+                    None => name,
+                }),
+                marked: Some(step),
+                filters,
+                range: range_of!(request, now_us)?,
+            },
+        })
+    }
+
+    fn path<'a>(&self, session: &'a [Entry]) -> Option<&'a [Entry]> {
+        let at = session.iter().position(|entry| entry.is_marked)?;
+        Some(if self.is_before {
+            &session[at.saturating_sub(self.depth)..=at]
+        } else {
+            &session[at..session.len().min(at + self.depth + 1)]
+        })
+    }
+
+    /// The paths, and the number of all sessions that have one.
+    pub(super) fn answer(&self, mut all: Collected) -> (Vec<proto::EventPath>, u64) {
+        all.sort();
+        let mut paths = Vec::from_iter(all.sessions(self.gap_us).filter_map(|one| self.path(one)));
+        paths.sort_unstable_by(|one, other| codes(one).cmp(codes(other)));
+        let mut frequent = Vec::new();
+        let labels = |path| codes(path).map(|code| all.labels.text(code).unwrap_or_default());
+        for (at, same) in paths
+            .chunk_by(|one, other| codes(one).eq(codes(other)))
+            .enumerate()
+        {
+            frequent.push((Reverse(same.len() as u64), Vec::from_iter(labels(same[0]))));
+            if at % self.limit == 0 {
+                frequent.sort();
+                frequent.truncate(self.limit);
+            }
+        }
+        frequent.sort();
+        let total = paths.len() as u64;
+        let reported = |(Reverse(sessions), labels): (_, Vec<&str>)| proto::EventPath {
+            labels: labels.into_iter().map(str::to_owned).collect(),
+            sessions,
+            share: share(sessions, total),
+        };
+        (
+            frequent
+                .into_iter()
+                .take(self.limit)
+                .map(reported)
+                .collect(),
+            total,
+        )
+    }
+}
+
+fn codes(path: &[Entry]) -> impl Iterator<Item = u32> {
+    path.iter().map(|entry| entry.label)
+}

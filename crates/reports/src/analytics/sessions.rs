@@ -1,0 +1,96 @@
+//! Sessions: their number, bounces and length, by group and time bucket.
+
+use std::collections::BTreeMap;
+
+use watershed_query::QueryError;
+use watershed_query::analysis::field::{self, Actor, Field};
+use watershed_query::analysis::range::{self, Range};
+use watershed_query::analysis::{filter, percentile};
+use watershed_schema::proto;
+
+use super::journeys::{Collected, Journeys, gap_us};
+use super::series::{Point, Series};
+use super::statistics::share;
+
+#[derive(Debug)]
+pub(super) struct Sessions {
+    pub(super) journeys: Journeys,
+    gap_us: i64,
+    series: Series,
+}
+
+#[derive(Default)]
+struct Counts {
+    last_actor: Option<u32>,
+    actors: u64,
+    bounces: u64,
+    events: u64,
+    durations_ms: Vec<f64>,
+}
+
+impl Sessions {
+    pub(super) fn of(request: &proto::SessionsRequest, now_us: i64) -> Result<Self, QueryError> {
+        let actor = Actor::of(&request.actor)?;
+        let by = Field::optional("by", &request.by)?;
+        let filters = filter::check("filters", &request.filters)?;
+        let range = range_of!(request, now_us)?;
+        Ok(Self {
+            gap_us: gap_us(&request.gap)?,
+            series: Series::of(&request.by, &request.every, &range, now_us)?,
+            journeys: Journeys {
+                needs: field::needs(&[&actor.field, &request.by], &filters),
+                actor: actor.id,
+                label: by.as_ref().map(Field::text),
+                marked: None,
+                filters,
+                range,
+            },
+        })
+    }
+
+    pub(super) fn answer(
+        &self,
+        mut all: Collected,
+    ) -> Result<Vec<proto::SessionsPoint>, QueryError> {
+        all.sort();
+        let mut points = BTreeMap::<_, Counts>::new();
+        for session in all.sessions(self.gap_us) {
+            let (first, last) = (session[0], session[session.len() - 1]);
+            let bucket = self.series.every.map(|every| every.floor(first.at_us));
+            let counts = points.entry((first.label, bucket)).or_default();
+            counts.actors += u64::from(counts.last_actor.replace(first.actor) != Some(first.actor));
+            counts.bounces += u64::from(session.len() == 1);
+            counts.events += session.len() as u64;
+            (counts.durations_ms).push(last.at_us.saturating_sub(first.at_us) as f64 / 1_000.0);
+            self.series.check_size(points.len())?;
+        }
+        let points = points.into_iter().map(|((label, bucket), counts)| Point {
+            group: all.labels.text(label).map(str::to_owned),
+            bucket,
+            value: counts.reported(),
+        });
+        let points = (self.series).filled(points.collect(), &proto::SessionsPoint::default())?;
+        let placed = |point: Point<_>| proto::SessionsPoint {
+            group: point.group,
+            bucket: point.bucket.map(range::text),
+            ..point.value
+        };
+        Ok(points.into_iter().map(placed).collect())
+    }
+}
+
+impl Counts {
+    fn reported(mut self) -> proto::SessionsPoint {
+        let sessions = self.durations_ms.len() as u64;
+        self.durations_ms.sort_unstable_by(f64::total_cmp);
+        proto::SessionsPoint {
+            sessions,
+            actors: self.actors,
+            bounces: self.bounces,
+            bounce_rate: Some(share(self.bounces, sessions)),
+            median_duration_ms: percentile(&self.durations_ms, 0.5),
+            events_per_session: Some(share(self.events, sessions)),
+            ..proto::SessionsPoint::default()
+        }
+    }
+}

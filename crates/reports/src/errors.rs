@@ -1,0 +1,310 @@
+//! Exceptions, grouped by their fingerprints (`docs/errors.md`).
+
+mod changes;
+mod marks;
+pub(crate) mod sql;
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use watershed_grouping::short_type;
+use watershed_query::QueryError;
+
+pub use changes::KnownErrors;
+pub use marks::{Change, ErrorStatus, Marks};
+
+use crate::Reader;
+use crate::selection::{Axis, Selection, time};
+use marks::check_fingerprint;
+use sql::Statements;
+
+const GROUPS_MAX: usize = 500;
+/// The time before a range in which the first occurrence is looked for.
+const LOOKBACK_US: i64 = 30 * 86_400_000_000;
+
+/// The exceptions with one fingerprint, and those that are merged with them.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "ErrorGroup")]
+struct Group {
+    fingerprint: String,
+    /// The fingerprints that were merged into it.
+    merged: Vec<String>,
+    /// A search for its events.
+    search: String,
+    /// The type of the exception, without its module.
+    #[serde(rename = "type")]
+    kind: Option<String>,
+    /// The newest message.
+    message: Option<String>,
+    /// The application's innermost frame.
+    culprit: Option<String>,
+    /// Up to 20 values of `service_name`.
+    services: Vec<String>,
+    /// Up to 20 values of `service_version`.
+    releases: Vec<String>,
+    /// The occurrences in the range.
+    count: u64,
+    /// The occurrences in each of its 30 parts.
+    trend: Vec<u64>,
+    /// The first occurrence, whatever the search, up to 30 days before the range.
+    first_seen: String,
+    /// The last occurrence in the range.
+    last_seen: String,
+    /// Whether `first_seen` is in the range.
+    is_new: bool,
+    status: ErrorStatus,
+    status_changed_at: Option<String>,
+    /// The number of persons that its events name, or else other events of their traces.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    persons: Option<i64>,
+}
+
+/// The most frequent groups of a selection.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct ErrorGroups {
+    #[serde(flatten)]
+    axis: Axis,
+    /// Up to 500, the most frequent first.
+    groups: Vec<Group>,
+    /// Whether there were more, before `status` was applied.
+    is_truncated: bool,
+}
+
+/// A group with its newest occurrences.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct ErrorDetails {
+    #[serde(flatten)]
+    axis: Axis,
+    #[serde(flatten)]
+    group: Group,
+    /// Up to 20 affected persons.
+    #[schemars(with = "Vec<String>")]
+    person_ids: Vec<Value>,
+    /// Up to 20 of the newest events, one for each trace, with columns such as `timestamp`,
+    /// `error_stack`, `trace_id`, `session_id`, `http_url` and `browser_name`.
+    #[schemars(with = "Vec<serde_json::Map<String, Value>>")]
+    occurrences: Vec<Value>,
+}
+
+#[derive(Deserialize)]
+struct Row {
+    fingerprint: String,
+    count: u64,
+    first_us: i64,
+    last_us: i64,
+    kind: Option<String>,
+    message: Option<String>,
+    culprit: Option<String>,
+    services: Vec<Option<String>>,
+    releases: Vec<Option<String>>,
+    /// The fingerprints of its events in release 0.1.2, if a mark may have one.
+    former: Vec<Option<String>>,
+    trend: Vec<u64>,
+}
+
+#[derive(Deserialize)]
+struct Figure {
+    fingerprint: String,
+    value: i64,
+}
+
+impl Marks {
+    fn merged_into(&self, group: &str) -> Vec<String> {
+        let merged = self.merged().filter(|(_, into)| *into == group);
+        merged.map(|(name, _)| name.to_owned()).collect()
+    }
+
+    fn search(&self, group: &str) -> String {
+        match self.merged_into(group).join(" OR ") {
+            merged if merged.is_empty() => format!("error_fingerprint:{group}"),
+            merged => format!("error_fingerprint:({group} OR {merged})"),
+        }
+    }
+}
+
+impl Reader {
+    /// Lists the groups. Counting their persons reads the whole range a second time.
+    pub async fn errors(
+        &self,
+        selection: &Selection,
+        marks: &Marks,
+        status: Option<ErrorStatus>,
+        counts_persons: bool,
+    ) -> Result<ErrorGroups, QueryError> {
+        let sql = Statements::new(selection, marks)?;
+        let mut rows: Vec<Row> = self.select(sql.groups(None, GROUPS_MAX + 2)).await?;
+        rows.retain(|row| !row.fingerprint.is_empty());
+        let is_truncated = rows.len() > GROUPS_MAX;
+        rows.truncate(GROUPS_MAX);
+        let mut groups = self.groups(&sql, rows, counts_persons).await?;
+        groups.retain(|group| status.is_none_or(|status| status == group.status));
+        Ok(ErrorGroups {
+            axis: selection.axis(),
+            groups,
+            is_truncated,
+        })
+    }
+
+    /// Describes the group that has the events with a fingerprint, if the selection has any.
+    pub async fn error(
+        &self,
+        selection: &Selection,
+        marks: &Marks,
+        fingerprint: &str,
+    ) -> Result<Option<ErrorDetails>, QueryError> {
+        check_fingerprint("fingerprint", fingerprint)?;
+        let (sql, wanted) = (Statements::new(selection, marks)?, marks.group(fingerprint));
+        let mut rows: Vec<Row> = self.select(sql.groups(Some(wanted), 1)).await?;
+        if let Some(joined) = rows.first().filter(|row| row.fingerprint != wanted) {
+            rows = self
+                .select(sql.groups(Some(&joined.fingerprint), 1))
+                .await?;
+        }
+        let Some(group) = self.groups(&sql, rows, true).await?.pop() else {
+            return Ok(None);
+        };
+        let persons: Vec<Value> = self.select(sql.person_ids(&group.fingerprint)).await?;
+        Ok(Some(ErrorDetails {
+            axis: selection.axis(),
+            person_ids: persons.iter().map(|row| row["who"].clone()).collect(),
+            occurrences: self.occurrences(&sql, &group.fingerprint).await?,
+            group,
+        }))
+    }
+
+    /// Describes a group in a range of the same length that has its last occurrence, whatever the search.
+    pub async fn last_of_error(
+        &self,
+        selection: &Selection,
+        marks: &Marks,
+        fingerprint: &str,
+    ) -> Result<Option<ErrorDetails>, QueryError> {
+        check_fingerprint("fingerprint", fingerprint)?;
+        let sql = Statements::new(selection, marks)?.newest(marks.group(fingerprint));
+        let Some(last) = self.select::<Figure>(sql).await?.pop() else {
+            return Ok(None);
+        };
+        let (from_us, to_us) = (selection.from_us, selection.to_us);
+        let shift_us = match (from_us..=to_us).contains(&last.value) {
+            true => 0,
+            false => last.value + (to_us - from_us) / 10 - to_us,
+        };
+        let moved = Selection {
+            search: String::new(),
+            from_us: from_us + shift_us,
+            to_us: to_us + shift_us,
+        };
+        Box::pin(self.error(&moved, marks, &last.fingerprint)).await
+    }
+
+    /// One event for each trace. What it lacks of its context comes from the trace.
+    async fn occurrences(
+        &self,
+        sql: &Statements<'_>,
+        group: &str,
+    ) -> Result<Vec<Value>, QueryError> {
+        let mut events: Vec<Value> = self.select(sql.recent(group)).await?;
+        let mut traces = Vec::new();
+        events.retain(|event| match event["trace_id"].as_str() {
+            Some(id) if traces.iter().any(|seen| seen == id) => false,
+            id => {
+                traces.extend(id.map(str::to_owned));
+                true
+            }
+        });
+        if traces.is_empty() {
+            return Ok(events);
+        }
+        let statement = sql.contexts(&Vec::from_iter(traces.iter().map(String::as_str)));
+        for found in self.select::<Value>(statement).await? {
+            for event in events
+                .iter_mut()
+                .filter(|event| event["trace_id"] == found["trace_id"])
+            {
+                for column in sql::CONTEXT {
+                    if event[column].is_null() && !found[column].is_null() {
+                        event[column] = found[column].clone();
+                    }
+                }
+            }
+        }
+        Ok(events)
+    }
+
+    /// Adds what the events of the selection alone do not show.
+    async fn groups(
+        &self,
+        sql: &Statements<'_>,
+        rows: Vec<Row>,
+        counts_persons: bool,
+    ) -> Result<Vec<Group>, QueryError> {
+        if rows.is_empty() {
+            return Ok(Vec::new());
+        }
+        let (selection, marks) = (sql.selection, sql.marks);
+        let all = Vec::from_iter(rows.iter().map(|row| row.fingerprint.as_str()));
+        let Selection { from_us, to_us, .. } = *selection;
+        let until_us = if selection.has_search() {
+            to_us
+        } else {
+            from_us - 1
+        };
+        let statement = sql.extreme("min", &all, from_us - LOOKBACK_US, until_us);
+        let firsts = self.figures(Some(statement)).await?;
+        let resolved = rows.iter().filter_map(|row| {
+            let mark = marks.of(&row.fingerprint, &row.former)?;
+            (mark.status == ErrorStatus::Resolved).then_some((row.fingerprint.as_str(), mark.at_us))
+        });
+        let (resolved, times): (Vec<_>, Vec<_>) = resolved.unzip();
+        let end_us = to_us.max(chrono::Utc::now().timestamp_micros());
+        let since =
+            |at_us: i64| sql.extreme("max", &resolved, at_us.max(from_us - LOOKBACK_US), end_us);
+        let lasts = self.figures(times.into_iter().min().map(since)).await?;
+        let persons = self
+            .figures(counts_persons.then(|| sql.person_counts(&all)))
+            .await?;
+        let group = |row: Row| {
+            let name = &row.fingerprint;
+            let first_us = firsts
+                .get(name)
+                .map_or(row.first_us, |at| row.first_us.min(*at));
+            let mark = marks.of(name, &row.former);
+            Group {
+                merged: marks.merged_into(name),
+                search: marks.search(name),
+                kind: row.kind.as_deref().and_then(short_type).map(str::to_owned),
+                message: row.message,
+                culprit: row.culprit,
+                services: row.services.into_iter().flatten().collect(),
+                releases: row.releases.into_iter().flatten().collect(),
+                count: row.count,
+                trend: row.trend,
+                first_seen: time(first_us),
+                last_seen: time(row.last_us),
+                is_new: first_us >= from_us,
+                status: match (mark, lasts.get(name)) {
+                    (Some(mark), Some(last_us)) if *last_us > mark.at_us => ErrorStatus::Regressed,
+                    _ => mark.map(|mark| mark.status).unwrap_or_default(),
+                },
+                status_changed_at: mark.map(|mark| time(mark.at_us)),
+                persons: persons.get(name).copied(),
+                fingerprint: row.fingerprint,
+            }
+        };
+        Ok(rows.into_iter().map(group).collect())
+    }
+
+    /// One number for each fingerprint; none without a statement.
+    async fn figures(
+        &self,
+        statement: Option<String>,
+    ) -> Result<BTreeMap<String, i64>, QueryError> {
+        let Some(statement) = statement else {
+            return Ok(BTreeMap::new());
+        };
+        let rows = self.select::<Figure>(statement).await?.into_iter();
+        Ok(rows.map(|row| (row.fingerprint, row.value)).collect())
+    }
+}

@@ -1,0 +1,27 @@
+//! The product's reports: services, errors, log patterns, outliers, analytics, people and web vitals.
+//!
+//! **Invariant:** a figure has one definition. What one event is, such as a request or an error, is a
+//! computed column of the query engine. What is made of many events is here, and the console, MCP,
+//! panels and rules all get it from here.
+#![expect(
+    clippy::missing_errors_doc,
+    reason = "every report fails with the `QueryError` of its request or of a statement"
+)]
+
+mod analytics;
+pub mod errors;
+pub mod measures;
+pub mod outliers;
+pub mod patterns;
+pub mod people;
+mod reader;
+pub mod sample;
+mod selection;
+pub mod services;
+pub mod vitals;
+pub mod whole;
+
+pub use analytics::Analytics;
+pub use analytics::facets::{FacetsRequest, FacetsResponse};
+pub use reader::Reader;
+pub use selection::{Selection, time};

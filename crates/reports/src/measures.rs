@@ -1,0 +1,175 @@
+//! The statements of the measures that panels and rules name. They run in a frame, which sets their range.
+//!
+//! Each measure first reduces its events to parts that can be added up, with one row for each bucket of
+//! time. Overlapping windows share those parts, so the past of a rule is one scan.
+
+use watershed_panels::{Labels, Measure};
+use watershed_query::{Frame, QueryError, search_condition, search_field, search_terms};
+use watershed_traces::BIN_SQL;
+
+use crate::errors::{self, Marks};
+use crate::selection::MICROS;
+use crate::services::REQUESTS;
+use crate::vitals;
+
+const MARKS_MAX: usize = 100;
+
+/// The times for which a measure has a value.
+#[derive(Clone, Copy, Debug)]
+pub enum Times {
+    /// The whole frame.
+    Whole,
+    /// Each bucket of the frame's step, by its start.
+    Buckets,
+    /// Each window of this many milliseconds, by its end. The first starts with the frame, and the next a step later.
+    Windows(i64),
+}
+
+/// The longest time that divides both.
+#[must_use]
+pub fn common_divisor(a: i64, b: i64) -> i64 {
+    if b == 0 { a } else { common_divisor(b, a % b) }
+}
+
+/// The columns `time` unless the times are whole, then the fields `by`, and `value`.
+pub fn statement(
+    measure: Measure,
+    search: &str,
+    by: &[String],
+    frame: &Frame,
+    times: Times,
+) -> Result<String, QueryError> {
+    let (from_ms, to_ms, step_ms) = (frame.from_us / 1000, frame.to_us / 1000, frame.step_ms);
+    let (start_us, width_ms) = match times {
+        Times::Whole => (frame.from_us + 1, to_ms - from_ms + 2),
+        Times::Buckets => (0, step_ms),
+        Times::Windows(window_ms) => (frame.from_us + 1, common_divisor(step_ms, window_ms)),
+    };
+    let bucket = |micros: &str| format!("({micros} - ({start_us})) / {width_ms}000 AS bucket");
+    let keys = by
+        .iter()
+        .map(|name| search_field(name))
+        .collect::<Result<Vec<_>, _>>()?;
+    let parts = parts(measure, search, &frame.variables, &keys, bucket)?;
+    let (rows, time, covered_ms) = match times {
+        Times::Whole => (
+            format!("({parts})"),
+            None,
+            format!("greatest({to_ms} - ({from_ms}), 1)"),
+        ),
+        Times::Buckets => (
+            format!("({parts})"),
+            Some(format!("bucket * {step_ms}")),
+            format!(
+                "greatest(least((max(bucket) + 1) * {step_ms}, {to_ms}) - greatest(max(bucket) * {step_ms}, {from_ms}), 1)"
+            ),
+        ),
+        Times::Windows(window_ms) => (
+            format!(
+                "(SELECT *, bucket * {width_ms} / {step_ms} - back AS step FROM ({parts})
+                    CROSS JOIN (SELECT unnest(range(0, {})) AS back))
+                 WHERE step >= 0 AND (bucket + 1) * {width_ms} <= step * {step_ms} + {window_ms}",
+                (window_ms - 1) / step_ms + 1
+            ),
+            Some(format!("step * {step_ms} + ({})", from_ms + window_ms)),
+            window_ms.to_string(),
+        ),
+    };
+    let percentile =
+        |percent: u8| format!("_bins_percentile({percent}, weight, spans, shortest, longest)");
+    let value = match measure {
+        Measure::Requests => "coalesce(sum(weight), 0)".to_owned(),
+        Measure::RequestRate => format!("coalesce(sum(weight), 0) * 60000 / {covered_ms}"),
+        Measure::FailedRequests => "coalesce(sum(failed), 0)".to_owned(),
+        Measure::ErrorRate => "sum(failed) / sum(weight)".to_owned(),
+        Measure::LatencyP50 => percentile(50),
+        Measure::LatencyP95 => percentile(95),
+        Measure::LatencyP99 => percentile(99),
+        Measure::Exceptions => "coalesce(sum(n), 0)".to_owned(),
+        Measure::Lcp | Measure::Inp | Measure::Cls | Measure::Fcp | Measure::Ttfb => {
+            vitals::P75.to_owned()
+        }
+    };
+    let named = by.iter().enumerate();
+    let named = named.map(|(at, name)| format!("key{at} AS \"{}\", ", name.replace('"', "\"\"")));
+    let time = time.map(|ms| format!("to_timestamp_millis({ms}) AS time, "));
+    let columns = Vec::from_iter(time.into_iter().chain(named));
+    Ok(format!(
+        "SELECT {}{value} AS value FROM {rows}{}",
+        columns.concat(),
+        grouping(columns.len())
+    ))
+}
+
+/// `GROUP BY` for the first columns.
+#[must_use]
+pub fn grouping(count: usize) -> String {
+    let numbers = Vec::from_iter((1..=count).map(|number| number.to_string()));
+    if count == 0 {
+        String::new()
+    } else {
+        format!(" GROUP BY {}", numbers.join(", "))
+    }
+}
+
+/// The columns `bucket`, `key0` and on, and those that the value is made of.
+fn parts(
+    measure: Measure,
+    search: &str,
+    variables: &Labels,
+    keys: &[String],
+    bucket: impl Fn(&str) -> String,
+) -> Result<String, QueryError> {
+    if measure == Measure::Exceptions {
+        let condition = errors::sql::condition(search, variables, "true")?;
+        let occurrences = errors::sql::occurrences(&condition, &Marks::default(), keys);
+        let bucket = bucket("first_us");
+        return Ok(format!(
+            "{occurrences} SELECT {bucket}, * FROM occurrences WHERE fingerprint <> ''"
+        ));
+    }
+    let named = keys
+        .iter()
+        .enumerate()
+        .map(|(at, key)| format!(", {key} AS key{at}"));
+    let columns = bucket(MICROS) + &String::from_iter(named);
+    let search = format!("({})", search_condition(search, variables)?);
+    if let Some(name) = measure.vital() {
+        return Ok(vitals::finals(&columns, &[name], "true", &search));
+    }
+    let sums = match measure.is_latency() {
+        true => format!(
+            "{BIN_SQL} AS bin, count(*) AS spans, min(duration_ms) AS shortest, max(duration_ms) AS longest"
+        ),
+        false => "sum(CASE WHEN is_error THEN sample_weight ELSE 0 END) AS failed".to_owned(),
+    };
+    Ok(format!(
+        "SELECT {columns}, {sums}, sum(sample_weight) AS weight FROM events WHERE {REQUESTS} AND {search}{}",
+        grouping(1 + keys.len() + usize::from(measure.is_latency()))
+    ))
+}
+
+/// The `time`, `service` and `version` of each release that followed another in the frame. Of a search, only
+/// the terms that choose services count.
+pub fn releases(search: &str, variables: &Labels) -> Result<String, QueryError> {
+    let is_of_service = |field: &String| {
+        ["service_name", "service_namespace", "resource_ns"].contains(&field.as_str())
+    };
+    let mut terms = search_terms(search, variables)?;
+    terms.retain(|term| term.fields.iter().all(is_of_service));
+    let terms = terms.iter().map(|term| {
+        format!(
+            " AND ({}) IS {}TRUE",
+            term.condition,
+            if term.is_negated { "NOT " } else { "" }
+        )
+    });
+    Ok(format!(
+        "SELECT first AS time, service, version, 1 AS value FROM (
+           SELECT left(service_name, 100) AS service, left(service_version, 100) AS version, min(timestamp) AS first,
+             row_number() OVER (PARTITION BY left(service_name, 100) ORDER BY min(timestamp)) AS place
+           FROM events WHERE service_version IS NOT NULL{} GROUP BY 1, 2)
+         WHERE place > 1 ORDER BY 1 DESC LIMIT {MARKS_MAX}",
+        String::from_iter(terms)
+    ))
+}

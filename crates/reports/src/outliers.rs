@@ -1,0 +1,100 @@
+//! Outliers: the fields that set some events apart from the others, also those of the spans below them.
+
+mod descendants;
+mod rank;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use watershed_panels::Labels;
+use watershed_query::{QueryError, search_condition, search_terms};
+use watershed_schema::{Column, Kind};
+
+use crate::selection::Selection;
+use crate::{Reader, whole};
+pub use rank::{Difference, Share};
+
+const SAMPLE_EVENTS: u64 = 1_000;
+const PRIME: u64 = 2_147_483_647;
+/// Below this score, a field is alike.
+const SCORE_MIN: f64 = 0.01;
+
+/// The differences between the selected events and the others.
+#[derive(Debug, Default, Serialize, JsonSchema)]
+pub struct Outliers {
+    /// The events of the search.
+    pub total: u64,
+    /// Those that are selected. With none or all of them, nothing is compared.
+    pub selected: u64,
+    /// The events that were compared: about 1 000 of each side.
+    pub sampled: usize,
+    /// Whether a limit left out fields or values.
+    pub is_partial: bool,
+    /// The largest difference first.
+    pub different: Vec<Difference>,
+    /// The events' own fields that do not differ.
+    pub alike: Vec<String>,
+}
+
+#[derive(Default, Deserialize)]
+struct Sizes {
+    total: u64,
+    selected: u64,
+}
+
+impl Reader {
+    /// Compares the events of a selection that match the search `chosen` with its other events.
+    pub async fn outliers(
+        &self,
+        selection: &Selection,
+        chosen: &str,
+    ) -> Result<Outliers, QueryError> {
+        let all = selection.condition(selection.from_us);
+        let is_chosen = search_condition(chosen, &Labels::new())?;
+        let sql = format!(
+            "SELECT count(*) AS total, count(*) FILTER (WHERE {is_chosen}) AS selected FROM events WHERE {all}"
+        );
+        let Sizes { total, selected } = self.select(sql).await?.pop().unwrap_or_default();
+        let mut outliers = Outliers {
+            total,
+            selected,
+            ..Outliers::default()
+        };
+        if selected == 0 || selected == total {
+            return Ok(outliers);
+        }
+        // A hash of the position, so that a link gives the same result again.
+        let sides = [("TRUE", selected), ("NOT TRUE", total - selected)].map(|(side, events)| {
+            let threshold = (PRIME * SAMPLE_EVENTS).div_ceil(events);
+            format!("{all} AND ({is_chosen}) IS {side} AND _seq % {PRIME} * 1327217885 % {PRIME} < {threshold}")
+        });
+        let [inside, outside] =
+            (sides.each_ref()).map(|side| [format!("{side} LIMIT {}", 2 * SAMPLE_EVENTS)]);
+        let own = [self.sample(&inside).await?, self.sample(&outside).await?];
+        // The fields that select the events differ by construction.
+        let given = search_terms(chosen, &Labels::new())?;
+        let is_compared = |field: &str| {
+            Column::from_name(field)
+                .is_none_or(|column| column.kind() != Kind::Time && column != Column::Id)
+                && !given
+                    .iter()
+                    .any(|term| term.fields.iter().any(|name| name == field))
+        };
+        let (mut ranked, mut is_partial) = (
+            rank::all(&own, None, is_compared),
+            own.iter().any(|it| it.is_partial),
+        );
+        if own[0].fields.contains_key(Column::SpanId.name()) {
+            let times = whole::around(selection.from_us, selection.to_us);
+            let (below, present) = Box::pin(self.descendants(&sides, &times)).await?;
+            let more = rank::all(&below, Some(&present), |_| true).into_iter();
+            ranked.extend(more.filter(|one| one.score >= SCORE_MIN));
+            is_partial |= below.iter().any(|it| it.is_partial);
+        }
+        ranked.sort_by(|one, other| other.score.total_cmp(&one.score));
+        let alike = ranked.split_off(ranked.partition_point(|one| one.score >= SCORE_MIN));
+        (outliers.sampled, outliers.is_partial) = (own[0].events + own[1].events, is_partial);
+        (outliers.different, outliers.alike) =
+            (ranked, alike.into_iter().map(|one| one.field).collect());
+        Ok(outliers)
+    }
+}

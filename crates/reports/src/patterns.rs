@@ -1,0 +1,145 @@
+//! Log messages, grouped by their templates (`docs/logs.md`).
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use watershed_grouping::Pattern;
+use watershed_query::QueryError;
+use watershed_sources::LEVELS;
+
+use crate::Reader;
+use crate::selection::{Axis, MICROS, Selection, trend};
+
+/// The templates that are merged; rarer ones are left out.
+const TEMPLATES_MAX: usize = 5_000;
+const PATTERNS_MAX: usize = 1_000;
+const SERVICES_MAX: usize = 20;
+const SEARCH_WORDS_MAX: usize = 16;
+
+/// The most frequent patterns of a selection.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct LogPatterns {
+    #[serde(flatten)]
+    axis: Axis,
+    /// Up to 1 000, the most frequent first.
+    patterns: Vec<LogPattern>,
+    /// Whether rare messages were left out. A pattern can then be marked as new although it is not.
+    is_truncated: bool,
+}
+
+/// The messages that one statement in a program wrote.
+#[derive(Debug, Serialize, JsonSchema)]
+struct LogPattern {
+    /// The common words, such as `payment for order <*> failed`.
+    template: String,
+    /// The lines in the range.
+    count: u64,
+    /// The lines in the preceding range of the same length.
+    previous_count: u64,
+    /// Whether `previous_count` is 0.
+    is_new: bool,
+    /// The highest level.
+    level: Option<&'static str>,
+    /// Up to 20 services.
+    services: Vec<String>,
+    /// The lines in each of the 30 parts of the range.
+    trend: Vec<u64>,
+    /// One message.
+    example: String,
+    /// A search for messages with its words in this order. It can match other patterns too.
+    search: String,
+    /// The values of `log_template(log_message)` that it consists of.
+    variants: Vec<String>,
+}
+
+/// A template in the range and in the one before it.
+#[derive(Deserialize)]
+struct Row {
+    template: String,
+    count: u64,
+    previous_count: u64,
+    /// Null for those of the previous range.
+    levels: Vec<Option<String>>,
+    services: Vec<Option<String>>,
+    example: Option<String>,
+    trend: Vec<u64>,
+}
+
+impl Reader {
+    /// Lists the patterns, and compares them with the preceding range of the same length.
+    pub async fn log_patterns(&self, selection: &Selection) -> Result<LogPatterns, QueryError> {
+        let mut rows: Vec<Row> = self.select(statement(selection)).await?;
+        let has_more = rows.len() > TEMPLATES_MAX;
+        rows.truncate(TEMPLATES_MAX);
+        let mut patterns = watershed_memory::request::compute(|| {
+            let templates = Vec::from_iter(rows.iter().map(|row| row.template.as_str()));
+            let patterns = watershed_grouping::patterns(&templates).into_iter();
+            Vec::from_iter(patterns.filter_map(|pattern| summary(pattern, &rows)))
+        });
+        patterns.sort_by_key(|pattern| Reverse(pattern.count));
+        let is_truncated = has_more || patterns.len() > PATTERNS_MAX;
+        patterns.truncate(PATTERNS_MAX);
+        Ok(LogPatterns {
+            axis: selection.axis(),
+            patterns,
+            is_truncated,
+        })
+    }
+}
+
+fn statement(selection: &Selection) -> String {
+    let condition = selection.condition(2 * selection.from_us - selection.to_us);
+    let bucket = selection.bucket(MICROS);
+    format!(
+        "SELECT template, sum(CASE WHEN bucket < 0 THEN 0 ELSE n END) AS count,
+           sum(CASE WHEN bucket < 0 THEN n ELSE 0 END) AS previous_count,
+           array_slice(array_agg(DISTINCT CASE WHEN bucket >= 0 THEN left(log_level, 100) END), 1, 20) AS levels,
+           array_slice(array_sort(array_agg(DISTINCT CASE WHEN bucket >= 0 THEN left(service_name, 512) END),
+             'ASC', 'NULLS LAST'), 1, {SERVICES_MAX}) AS services,
+           left(min(CASE WHEN bucket >= 0 THEN example END), 1000) AS example, {} AS trend
+         FROM (
+           SELECT log_template(log_message) AS template, service_name, log_level, {bucket} AS bucket,
+             count(*) AS n, min(log_message) AS example
+           FROM events WHERE {condition} AND log_message IS NOT NULL GROUP BY 1, 2, 3, 4)
+         GROUP BY 1 ORDER BY 2 DESC, 3 DESC, 1 LIMIT {}",
+        trend(),
+        TEMPLATES_MAX + 1
+    )
+}
+
+/// Adds up the templates of a pattern. `None` if all are from the previous range.
+fn summary(pattern: Pattern, rows: &[Row]) -> Option<LogPattern> {
+    let members = || pattern.members.iter().map(|at| &rows[*at]);
+    let example = members().find_map(|row| row.example.clone())?;
+    let previous_count = members().map(|row| row.previous_count).sum();
+    let services = BTreeSet::from_iter(members().flat_map(|row| &row.services).flatten());
+    let levels = Vec::from_iter(members().flat_map(|row| &row.levels).flatten());
+    let is_used = |names: &&[&str]| {
+        let mut levels = levels.iter();
+        levels.any(|level| names.iter().any(|name| name.eq_ignore_ascii_case(level)))
+    };
+    let buckets = 0..members().next()?.trend.len();
+    Some(LogPattern {
+        count: members().map(|row| row.count).sum(),
+        previous_count,
+        is_new: previous_count == 0,
+        level: LEVELS.into_iter().rfind(is_used).map(|names| names[0]),
+        services: services.into_iter().take(SERVICES_MAX).cloned().collect(),
+        trend: buckets
+            .map(|at| members().map(|row| row.trend[at]).sum())
+            .collect(),
+        example,
+        search: search(&pattern.template),
+        variants: members().map(|row| row.template.clone()).collect(),
+        template: pattern.template,
+    })
+}
+
+/// A search for the messages that have the template's words in this order.
+fn search(template: &str) -> String {
+    let words = template.split(|character: char| !character.is_alphanumeric());
+    let words = words.filter(|word| !word.is_empty()).take(SEARCH_WORDS_MAX);
+    words.fold("message:*".to_owned(), |search, word| search + word + "*")
+}

@@ -1,0 +1,155 @@
+//! Lists of persons and of sessions, with their figures.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use watershed_query::QueryError;
+use watershed_traces::literal;
+
+use crate::selection::{Selection, between, list};
+use crate::{Reader, whole};
+
+const LISTED_MAX: usize = 100;
+const IDS_MAX: usize = 200;
+const WHO_BYTES_MAX: usize = 1_024;
+const ERRORS: &str = "count(*) FILTER (WHERE is_error) AS errors";
+
+/// The most recently seen persons.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct Persons {
+    /// Up to 100.
+    persons: Vec<Person>,
+    /// All in the range, or those that `who` has found, which are at most 100.
+    total: u64,
+}
+
+/// The figures of a person.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "PersonSummary")]
+struct Person {
+    person_id: String,
+    /// RFC 3339.
+    last_seen: String,
+    sessions: u64,
+    /// The events with `is_product_event`.
+    product_events: u64,
+    /// The events with `is_error`.
+    errors: u64,
+    #[serde(skip_serializing)]
+    #[schemars(skip)]
+    total: u64,
+}
+
+/// The figures of all events of a session.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "SessionSummary")]
+pub struct Session {
+    session_id: String,
+    /// RFC 3339, as is the end.
+    started: String,
+    ended: String,
+    /// The user if there is one.
+    person_id: Option<String>,
+    /// The path of the first page.
+    entry: Option<String>,
+    device: Option<String>,
+    browser: Option<String>,
+    country: Option<String>,
+    pages: u64,
+    /// Without the parts of a recording.
+    events: u64,
+    /// The events with `is_error`.
+    errors: u64,
+    /// Whether it has a replay.
+    recorded: bool,
+}
+
+#[derive(Deserialize)]
+struct Id {
+    id: String,
+}
+
+impl Reader {
+    async fn ids(&self, sql: String) -> Result<Vec<String>, QueryError> {
+        let rows = self.select::<Id>(sql).await?;
+        Ok(rows.into_iter().map(|row| row.id).collect())
+    }
+
+    /// The persons of a selection. With `who`, those whose id, name or e-mail address it is a part of, at any time.
+    pub async fn persons(&self, selection: &Selection, who: &str) -> Result<Persons, QueryError> {
+        if who.len() > WHO_BYTES_MAX {
+            let message = format!("has {} bytes, limit {WHO_BYTES_MAX}", who.len());
+            return Err(QueryError::invalid("who", message));
+        }
+        let (exact, mut events) = (literal(who), selection.condition(selection.from_us));
+        if !who.is_empty() {
+            let part = who
+                .replace('\\', r"\\")
+                .replace('%', r"\%")
+                .replace('_', r"\_");
+            let has = format!("ILIKE {}", literal(&format!("%{part}%")));
+            let sql = format!(
+                "SELECT person_id AS id FROM events WHERE person_id IS NOT NULL AND (actor_id = {exact} OR anonymous_id = {exact}
+                   OR actor_name {has} OR event_name = 'identify' AND (actor_id {has} OR json_get(traits, 'email') {has}))
+                 GROUP BY 1 ORDER BY person_id = {exact} DESC, max(timestamp) DESC LIMIT {LISTED_MAX}"
+            );
+            events = match self.ids(sql).await? {
+                ids if ids.is_empty() => "false".to_owned(),
+                ids => format!("person_id IN ({})", list(ids.iter().map(String::as_str))),
+            };
+        }
+        let sql = format!(
+            "SELECT *, count(*) OVER () AS total FROM (
+               SELECT person_id, max(timestamp) AS last_seen, count(DISTINCT session_id) AS sessions,
+                 count(*) FILTER (WHERE is_product_event) AS product_events, {ERRORS}
+               FROM events WHERE {events} AND person_id IS NOT NULL GROUP BY 1)
+             ORDER BY person_id = {exact} DESC, last_seen DESC, person_id LIMIT {LISTED_MAX}"
+        );
+        let persons: Vec<Person> = self.select(sql).await?;
+        let total = persons.first().map_or(0, |first| first.total);
+        Ok(Persons { persons, total })
+    }
+
+    /// The most recently active sessions that match the search as a whole.
+    pub async fn find_sessions(&self, selection: &Selection) -> Result<Vec<Session>, QueryError> {
+        let Selection { from_us, to_us, .. } = *selection;
+        let events = match whole::condition(
+            "session_id",
+            &selection.search,
+            &whole::around(from_us, to_us),
+        )? {
+            Some(whole) => format!("{} AND {whole}", between(from_us, to_us)),
+            None => selection.condition(from_us),
+        };
+        let sql = format!(
+            "SELECT session_id AS id, max(timestamp) AS active FROM events WHERE session_id IS NOT NULL AND {events}
+             GROUP BY 1 ORDER BY active DESC LIMIT {LISTED_MAX}"
+        );
+        self.sessions(&self.ids(sql).await?).await
+    }
+
+    /// The sessions with these ids, the newest first.
+    pub async fn sessions(&self, ids: &[String]) -> Result<Vec<Session>, QueryError> {
+        match ids.len() {
+            0 => return Ok(Vec::new()),
+            1..=IDS_MAX => {}
+            count => {
+                return Err(QueryError::invalid(
+                    "ids",
+                    format!("has {count} entries, limit {IDS_MAX}"),
+                ));
+            }
+        }
+        let agent = "max(http_user_agent) FILTER (WHERE event_type IN ('page', 'replay', 'snippet', 'vital'))";
+        let sql = format!(
+            "SELECT session_id, min(timestamp) AS started, max(timestamp) AS ended,
+               coalesce(max(person_id) FILTER (WHERE person_id = actor_id), max(person_id)) AS person_id,
+               first_value(http_path ORDER BY timestamp) FILTER (WHERE event_type = 'page') AS entry,
+               coalesce(max(device_type), user_agent({agent}, 'device')) AS device, user_agent({agent}, 'browser') AS browser,
+               max(geo_country) AS country, count(*) FILTER (WHERE event_type = 'page') AS pages,
+               count(*) FILTER (WHERE event_type <> 'replay') AS events, {ERRORS}, bool_or(event_type = 'replay') AS recorded
+             FROM events WHERE session_id IN ({}) GROUP BY 1 ORDER BY started DESC, session_id",
+            list(ids.iter().map(String::as_str))
+        );
+        self.select(sql).await
+    }
+}

@@ -1,0 +1,45 @@
+//! Runs the statements of reports for one tenant.
+
+use arrow::array::RecordBatch;
+use arrow::json::ArrayWriter;
+use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
+use serde::de::DeserializeOwned;
+use watershed_memory::request;
+use watershed_query::{Engine, QueryError, batch_bytes};
+use watershed_schema::TenantId;
+
+/// The reports of a tenant. Its creator has checked that the caller may read them.
+pub struct Reader {
+    pub(crate) engine: Engine,
+    tenant: TenantId,
+}
+
+impl Reader {
+    /// A reader within the limits of this engine.
+    #[must_use]
+    pub fn new(engine: Engine, tenant: TenantId) -> Self {
+        Self { engine, tenant }
+    }
+
+    pub(crate) async fn batches(
+        &self,
+        sql: &str,
+    ) -> Result<BoxStream<'static, Result<RecordBatch, QueryError>>, QueryError> {
+        let rows = self.engine.sql(&self.tenant, sql, None).await?;
+        let adopt = |batch: &RecordBatch| request::adopt(batch_bytes(batch));
+        Ok(rows.batches.inspect_ok(adopt).boxed())
+    }
+
+    /// Runs a statement that limits its result, and reads each row as a struct.
+    pub async fn select<T: DeserializeOwned>(&self, sql: String) -> Result<Vec<T>, QueryError> {
+        let (mut batches, mut rows) = (self.batches(&sql).await?, Vec::new());
+        while let Some(batch) = batches.try_next().await? {
+            let mut json = ArrayWriter::new(Vec::new());
+            let written = json.write(&batch).and_then(|()| json.finish());
+            written.map_err(QueryError::internal)?;
+            let read = serde_json::from_slice::<Vec<T>>(&json.into_inner());
+            rows.extend(read.map_err(QueryError::internal)?);
+        }
+        Ok(rows)
+    }
+}

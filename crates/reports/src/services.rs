@@ -1,0 +1,146 @@
+//! Rate, errors and latency of requests, by service or by the operations of one service.
+//!
+//! One scan makes [`Tallies`] of them. The command line runs the same statement as the server.
+
+use std::cmp::Reverse;
+
+use arrow::error::ArrowError;
+use schemars::JsonSchema;
+use serde::Serialize;
+use watershed_traces::{Error, Figures, Scope, Table, Tallies, Tally, time};
+
+/// The most services or operations of a report.
+pub const GROUPS_MAX: usize = 500;
+/// The spans that the figures of services count.
+pub(crate) const REQUESTS: &str = "is_request AND service_name IS NOT NULL";
+const BUCKETS_MAX: i64 = 40;
+const STEPS_S: [i64; 16] = [
+    1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 10_800, 21_600, 43_200, 86_400, 172_800,
+];
+
+/// A service in one namespace and environment, or an operation.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "ServiceFigures")]
+pub struct Group {
+    pub name: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub environment: Option<String>,
+    #[serde(flatten)]
+    pub figures: Figures,
+    /// Requests and errors for each point of the series.
+    pub trend: Vec<[f64; 2]>,
+}
+
+/// The requests of all groups in one step of time.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "ServicePoint")]
+pub struct Point {
+    /// The start, RFC 3339.
+    pub at: String,
+    #[serde(flatten)]
+    pub figures: Figures,
+}
+
+/// The figures of a time range.
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "ServiceReport")]
+pub struct Report {
+    /// Up to 500, the busiest first.
+    pub groups: Vec<Group>,
+    /// The number of further groups.
+    pub groups_omitted: usize,
+    pub step_ms: i64,
+    /// The figures of all groups together, one point for each `step_ms`.
+    pub series: Vec<Point>,
+}
+
+/// The statement for [`Report::of`]. The groups are operations if the scope names a service.
+#[must_use]
+pub fn sql(scope: &Scope) -> String {
+    let group = if scope.service.is_empty() {
+        "service_name, service_namespace, resource_ns"
+    } else {
+        "event_name, NULL, NULL"
+    };
+    let steps = Steps::of(scope);
+    format!(
+        "SELECT _requests({group}, (CAST(timestamp AS BIGINT) - ({})) / {}, duration_ms, is_error, \
+         sample_weight) AS tallies FROM events WHERE {} AND {REQUESTS}",
+        steps.first_us,
+        steps.step_us,
+        scope.condition()
+    )
+}
+
+/// The division of a time range into round steps.
+struct Steps {
+    first_us: i64,
+    step_us: i64,
+    count: i64,
+}
+
+impl Steps {
+    fn of(scope: &Scope) -> Self {
+        let least_s = (scope.to_us - scope.from_us) / BUCKETS_MAX / 1_000_000;
+        let round = STEPS_S.into_iter().find(|step_s| *step_s >= least_s);
+        let step_us = round.unwrap_or((least_s / 86_400 + 1) * 86_400) * 1_000_000;
+        let first_us = scope.from_us.div_euclid(step_us) * step_us;
+        Self {
+            first_us,
+            step_us,
+            count: (scope.to_us - first_us) / step_us + 1,
+        }
+    }
+}
+
+/// The entry of a step in a list that is ordered by steps.
+fn of_step<T>(list: &[(i64, T)], step: i64) -> Option<&T> {
+    let at = list.binary_search_by_key(&step, |(step, _)| *step).ok()?;
+    Some(&list[at].1)
+}
+
+impl Report {
+    /// Reads the result of [`sql`].
+    ///
+    /// # Errors
+    /// When the result is not that of the statement.
+    pub fn of(scope: &Scope, table: &Table) -> Result<Self, Error> {
+        let json = table.text("tallies");
+        let tallies: Tallies = serde_json::from_str(json.unwrap_or_default())
+            .map_err(|error| ArrowError::JsonError(error.to_string()))?;
+        let (steps, mut groups) = (Steps::of(scope), tallies.groups);
+        groups.sort_by(|(a, _), (b, _)| a.cmp(b));
+        // The bits of positive numbers have their order.
+        groups.sort_by_cached_key(|(_, tally)| Reverse(tally.figures(1).requests.to_bits()));
+        let groups_omitted = groups.len().saturating_sub(GROUPS_MAX);
+        let groups = groups.into_iter().take(GROUPS_MAX).map(|(key, tally)| {
+            let [name, namespace, environment] = key;
+            let trend = (0..steps.count).map(|step| tally.of_step(step));
+            Group {
+                name: name.unwrap_or_default(),
+                // The column repeats the environment for a service without a namespace.
+                namespace: namespace.filter(|namespace| Some(namespace) != environment.as_ref()),
+                environment,
+                trend: trend.collect(),
+                figures: tally.figures(scope.to_us - scope.from_us),
+            }
+        });
+        let series = (0..steps.count).map(|bucket| {
+            let at_us = steps.first_us + bucket * steps.step_us;
+            let covered_us = (at_us + steps.step_us).min(scope.to_us) - at_us.max(scope.from_us);
+            Point {
+                at: time(at_us),
+                figures: (of_step(&tallies.steps, bucket).unwrap_or(&Tally::default()))
+                    .figures(covered_us),
+            }
+        });
+        Ok(Self {
+            groups: groups.collect(),
+            groups_omitted,
+            step_ms: steps.step_us / 1000,
+            series: series.collect(),
+        })
+    }
+}

@@ -1,0 +1,67 @@
+//! Conditions on a whole trace or session: each term of a search may be met by another of its events.
+
+use std::collections::BTreeMap;
+
+use watershed_query::{QueryError, SearchTerm, search_terms};
+use watershed_traces::Scope;
+
+use crate::selection::between;
+
+/// The time around a range in which the other events of a trace or a session count.
+const MARGIN_US: i64 = 3_600_000_000;
+
+/// The SQL condition for the times of those events.
+pub(crate) fn around(from_us: i64, to_us: i64) -> String {
+    between(from_us - MARGIN_US, to_us + MARGIN_US)
+}
+
+/// The values of the column `key` that have an event for each of the conditions.
+pub(crate) fn having(key: &str, conditions: &[&str], times: &str) -> String {
+    let any = conditions.join(") OR (");
+    let each = conditions.join(") AND bool_or(");
+    format!(
+        "SELECT {key} FROM events WHERE {times} AND {key} IS NOT NULL AND (({any})) GROUP BY 1 HAVING bool_or({each})"
+    )
+}
+
+/// The SQL condition for the events whose trace or session matches a search. `None` if the search
+/// needs only one event, which is faster to find.
+pub(crate) fn condition(
+    key: &str,
+    search: &str,
+    times: &str,
+) -> Result<Option<String>, QueryError> {
+    let terms = search_terms(search, &BTreeMap::new())?;
+    if let []
+    | [
+        SearchTerm {
+            is_negated: false, ..
+        },
+    ] = terms[..]
+    {
+        return Ok(None);
+    }
+    let [wanted, unwanted] = [false, true].map(|is_negated| {
+        let some = terms.iter().filter(|term| term.is_negated == is_negated);
+        Vec::from_iter(some.map(|term| term.condition.as_str()))
+    });
+    let mut conditions = Vec::new();
+    if !wanted.is_empty() {
+        conditions.push(format!("{key} IN ({})", having(key, &wanted, times)));
+    }
+    if !unwanted.is_empty() {
+        let any = format!("({})", unwanted.join(") OR ("));
+        conditions.push(format!("{key} NOT IN ({})", having(key, &[&any], times)));
+    }
+    Ok(Some(conditions.join(" AND ")))
+}
+
+/// The spans of the traces that match the scope's search as a whole.
+pub fn traces(mut scope: Scope) -> Result<Scope, QueryError> {
+    let times = around(scope.from_us, scope.to_us);
+    if let Some(whole) = condition("trace_id", &scope.search, &times)? {
+        scope.search.clear();
+        scope.conditions.push(whole);
+    }
+    Ok(scope)
+}

@@ -1,0 +1,115 @@
+//! Reports, for a caller. `watershed_reports` defines them.
+
+use watershed_access::{Caller, Refusal};
+use watershed_query::QueryError;
+use watershed_reports::Reader;
+use watershed_reports::sample::Sample;
+
+use crate::failure::Failures;
+use crate::{
+    FacetsRequest, FacetsResponse, LogPatterns, Outliers, Persons, Selection, Service,
+    SessionSummary, WebVitals,
+};
+
+impl Service {
+    /// Runs a report over the caller's events.
+    pub(crate) async fn report<T, F>(
+        &self,
+        caller: &Caller,
+        run: impl FnOnce(Reader) -> F,
+    ) -> Result<T, Refusal>
+    where
+        F: Future<Output = Result<T, QueryError>>,
+    {
+        let reader = Reader::new((*self.engine).clone(), self.reader(caller).await?);
+        let report = Box::pin(run(reader)).await;
+        report.map_err(|error| Failures::of(caller).query(&error))
+    }
+
+    /// The frequent values of fields.
+    pub async fn facets(
+        &self,
+        caller: &Caller,
+        request: &FacetsRequest,
+    ) -> Result<FacetsResponse, Refusal> {
+        self.report(caller, |reader| async move { reader.facets(request).await })
+            .await
+    }
+
+    /// The patterns of log messages.
+    pub async fn log_patterns(
+        &self,
+        caller: &Caller,
+        selection: &Selection,
+    ) -> Result<LogPatterns, Refusal> {
+        self.report(caller, |reader| async move {
+            reader.log_patterns(selection).await
+        })
+        .await
+    }
+
+    /// The values of the events that each of these texts selects after `WHERE`.
+    pub async fn sample(&self, caller: &Caller, selections: &[String]) -> Result<Sample, Refusal> {
+        self.report(
+            caller,
+            |reader| async move { reader.sample(selections).await },
+        )
+        .await
+    }
+
+    /// The fields that set the events of the search `chosen` apart.
+    pub async fn outliers(
+        &self,
+        caller: &Caller,
+        selection: &Selection,
+        chosen: &str,
+    ) -> Result<Outliers, Refusal> {
+        self.report(caller, |reader| async move {
+            reader.outliers(selection, chosen).await
+        })
+        .await
+    }
+
+    /// The figures of web vitals, by a field and by time.
+    pub async fn web_vitals(
+        &self,
+        caller: &Caller,
+        selection: &Selection,
+        by: Option<&str>,
+        step_ms: Option<u32>,
+    ) -> Result<WebVitals, Refusal> {
+        self.report(caller, |reader| async move {
+            reader.web_vitals(selection, by, step_ms).await
+        })
+        .await
+    }
+
+    /// The persons of a selection, or those that `who` finds.
+    pub async fn persons(
+        &self,
+        caller: &Caller,
+        selection: &Selection,
+        who: &str,
+    ) -> Result<Persons, Refusal> {
+        self.report(caller, |reader| async move {
+            reader.persons(selection, who).await
+        })
+        .await
+    }
+
+    /// The sessions with these ids, or else those of the selection.
+    pub async fn sessions(
+        &self,
+        caller: &Caller,
+        selection: &Selection,
+        ids: Option<&[String]>,
+    ) -> Result<Vec<SessionSummary>, Refusal> {
+        let run = |reader: Reader| async move {
+            match ids {
+                Some(ids) => reader.sessions(ids).await,
+                None => reader.find_sessions(selection).await,
+            }
+        };
+        self.report(caller, run).await
+    }
+}
