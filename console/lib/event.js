@@ -5,18 +5,19 @@ import { parseTime } from "./time.js";
 
 /** The columns that one line about an event needs. */
 export const SUMMARY_COLUMNS = [
-  "_shard,_seq,timestamp,event_type,event_name,service_name,duration_ms,outcome,log_level,log_message",
+  "_shard,_seq,timestamp,event_type,event_name,service_name,duration_ms,outcome,status_code,log_level,log_message",
   "error_type,error_message,http_method,http_path,http_status,page_title,vital_value,metric_value,metric_unit",
   "db_system,db_statement,db_operation,db_row_id,db_before,db_after",
 ].join();
 export const PAYLOADS = ["attributes", "properties", "labels", "context", "traits", "data"];
 
-/** @param {Row} event */
-export const isError = (event) =>
-  event.outcome === "error" || event.log_level === "error" || event.log_level === "fatal";
-
-/** See `FAILURE_SQL`. @param {Row} event */
-export const isFailure = (event) => isError(event) || (event.event_type === "snippet" && event.http_status >= 400);
+/** Colours a row that has only stored columns. A test holds it equal to the column `is_error`. @param {Row} event */
+export const isError = ({ event_type: type, outcome, log_level: level, http_status: status, status_code: code }) =>
+  type !== "metric" &&
+  (outcome === "error" ||
+    level === "error" ||
+    level === "fatal" ||
+    (type === "snippet" ? status >= 400 : status >= 500 && !code));
 
 /** `KeyError: 'WINTER'`. Instrumentation also reports an HTTP status as the type, which says nothing new. @param {Row} event */
 export const exceptionOf = ({ error_type, error_message }) =>

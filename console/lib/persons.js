@@ -7,7 +7,7 @@ import { quote, sql } from "./api.js";
 const latest = (value) => `last_value(${value} ORDER BY timestamp) FILTER (WHERE ${value} IS NOT NULL)`;
 
 /** The e-mail address in an `identify` call. */
-export const EMAIL_SQL = "CASE WHEN event_name = 'identify' THEN json_get(traits, 'email') END";
+const EMAIL_SQL = "CASE WHEN event_name = 'identify' THEN json_get(traits, 'email') END";
 
 /**
  * Returns a function that describes each of these persons.

@@ -7,7 +7,7 @@ import { term } from "./conditions.js";
 const TERM = /(?=\S)(-?)(?:([a-z_][^\s:"(]*|"(?:[^"\\]|\\.)*"):([<>]=?)?)?("(?:[^"\\]|\\.)*"?|\S*)/gs;
 /** The computed columns that describe visitors, by type. */
 const COMPUTED = Object.entries({
-  text: ["person_id", "group_id", "referrer_host", "browser_name", "browser_version"],
+  text: ["person_id", "group_id", "referrer_host", "browser_name", "browser_version", "http_route"],
   json: ["person", "group"],
   boolean: ["is_crawler"],
 }).flatMap(([type, names]) => names.map((name) => ({ name, type, description: "" })));
@@ -75,6 +75,3 @@ export function allOf(...searches) {
 
 /** Returns the SQL condition of a search. @param {string} query */
 export const searchSql = (query) => (query.trim() ? `search(${quote(query)})` : "true");
-
-/** SQL for a text that contains another, in any case. @param {string} text SQL @param {string} value */
-export const containsSql = (text, value) => `${text} ILIKE ${quote(`%${value.replace(/[\\%_]/g, "\\$&")}%`)}`;

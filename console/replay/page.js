@@ -159,7 +159,7 @@ export class RecordedPage {
     try {
       if (!customElements.get(tag)) customElements.define(tag, class extends HTMLElement {});
     } catch {
-      // A reserved name, such as `font-face`, is no custom element.
+      // A reserved name, such as `color-profile`, is no custom element.
     }
   }
 

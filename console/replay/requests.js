@@ -1,5 +1,5 @@
 /** @file Joins the two reports of one request in a session's timeline: that of the browser, and a span. */
-import { isFailure } from "../lib/event.js";
+import { isError } from "../lib/event.js";
 
 /** @import { Row } from "../lib/api.js" */
 
@@ -27,7 +27,7 @@ export function joinRequests(events) {
       .sort((a, b) => distance(a) - distance(b));
     if (!span) return event;
     joined.add(span);
-    return isFailure(event) && !isFailure(span) ? changed(event, "trace_id", span) : changed(span, "time", event);
+    return isError(event) && !isError(span) ? changed(event, "trace_id", span) : changed(span, "time", event);
   });
   return rows.filter((row) => !joined.has(row));
 }

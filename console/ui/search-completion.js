@@ -1,6 +1,6 @@
 /** @file Completes a search: columns, attributes of stored events, and the frequent values of a field. */
 import { facets, json } from "../lib/api.js";
-import { PRODUCT_SQL, term } from "../lib/conditions.js";
+import { term } from "../lib/conditions.js";
 import { count } from "../lib/format.js";
 import { computedFields, isComputed, parse } from "../lib/search.js";
 import { bounds, currentRange, rangeKey } from "../lib/time.js";
@@ -26,11 +26,15 @@ export function completeSearch(input, defaultRange, computed) {
 }
 
 /** @param {Range} range @param {boolean} computed */
-async function names(range, computed) {
-  /** @type {{ columns: { name: string, description: string }[], paths: string[] }} */
-  const { columns, paths } = await json(`fields?${new URLSearchParams(bounds(range))}`);
+export async function names(range, computed) {
+  /** @type {Record<"columns" | "computed_columns", { name: string, description: string }[]> & { paths: string[] }} */
+  const { columns, computed_columns, paths } = await json(`fields?${new URLSearchParams(bounds(range))}`);
   const others = [...(computed ? computedFields(paths) : []), ...paths];
-  return [...columns, ...others.map((name) => ({ name, description: "" }))].map(({ name, description }) => ({
+  return [
+    ...columns,
+    ...computed_columns.filter(({ name }) => !isComputed(name)),
+    ...others.map((name) => ({ name, description: "" })),
+  ].map(({ name, description }) => ({
     label: name,
     hint: description,
     insert: term(name, "").replace(/""$/, ""),
@@ -38,7 +42,7 @@ async function names(range, computed) {
 }
 
 /** @param {string} field @param {Range} range */
-async function values(field, range) {
+export async function values(field, range) {
   const found = isComputed(field)
     ? await computedValues(field, range)
     : (await facets({ fields: [field], limit: 1000, ...bounds(range) })).facets[0].values;
@@ -52,7 +56,7 @@ async function values(field, range) {
 /** @param {string} by @param {Range} range */
 async function computedValues(by, range) {
   /** @type {{ points: { group?: string, value: number }[] }} */
-  const { points } = await json("analytics/track", { body: { by, filters: [PRODUCT_SQL], ...bounds(range) } });
+  const { points } = await json("analytics/track", { body: { by, filters: ["is_product_event"], ...bounds(range) } });
   return points
     .flatMap(({ group, value }) => (group ? { value: group, count: value } : []))
     .sort((a, b) => b.count - a.count);

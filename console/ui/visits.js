@@ -1,6 +1,6 @@
 /** @file Persons, sessions and their events, as several views show them. */
 import { h } from "../lib/dom.js";
-import { asText, isError, isFailure, parsePayload, SUMMARY_COLUMNS } from "../lib/event.js";
+import { asText, isError, parsePayload, SUMMARY_COLUMNS } from "../lib/event.js";
 import { clock, count, dateTime, duration, PALETTE, plural } from "../lib/format.js";
 import { deviceOf } from "../lib/sessions.js";
 import { parseTime } from "../lib/time.js";
@@ -80,7 +80,7 @@ export function timelineRow(event, time) {
     h(
       "span",
       "clip grow",
-      h("span", isFailure(event) ? "bad" : "", title.slice(0, 300)),
+      h("span", isError(event) ? "bad" : "", title.slice(0, 300)),
       " ",
       muted(detail.slice(0, 300)),
     ),

@@ -1,6 +1,6 @@
 /** @file Values over time. The marks are on a canvas and the axes are SVG. It reads nothing from the URL. */
 import { fill, h, place, svg } from "../../lib/dom.js";
-import { compact, dateTime } from "../../lib/format.js";
+import { compact, dateTime, GREY, RED } from "../../lib/format.js";
 import { gridLine, MARGIN, scale, timeAxis, timeScale, valueTicks } from "../axes.js";
 import { Chart } from "../chart.js";
 import { Legend } from "./legend.js";
@@ -8,7 +8,7 @@ import { blank, eachMark, paint } from "./paint.js";
 
 /** @import { Range } from "../../lib/time.js" */
 /** @typedef {{ name: string, values: ArrayLike<number | null>, color?: string, dashed?: boolean }} Series NaN and null are gaps */
-/** @typedef {{ time: number, value?: number, label: string, href: string }} Marker without a value it is on the time axis */
+/** @typedef {{ time: number, value?: number, label: string, href: string, hasLine?: boolean }} Marker without a value it is on the time axis */
 /**
  * @typedef {object} Data
  * @property {string} label
@@ -21,6 +21,7 @@ import { blank, eachMark, paint } from "./paint.js";
  * @property {boolean} [fitsValues] lets the axis of lines start above zero
  * @property {import("../../lib/format.js").Format} [format]
  * @property {Marker[]} [markers]
+ * @property {number[]} [levels] values that get a line
  * @property {(time: number, series: number) => void} [onPick]
  */
 /** @typedef {ReturnType<typeof layOut>} Frame */
@@ -95,7 +96,12 @@ export class TimeChart {
     this.frame = this.layOut(this.data, this.legend, width, height);
     const { shown, range, ticks, left, x, y, data } = this.frame;
     const grid = ticks.map(({ value, label }) => gridLine(label, y.at(value), width, left));
-    place(this.#axes, [...grid, ...timeAxis(range, width, height, left)]);
+    const marked = (data.markers ?? []).filter(({ hasLine }) => hasLine);
+    const guides = [
+      ...(data.levels ?? []).map((value) => `M${left} ${y.at(value)}H${width - MARGIN.right}`),
+      ...marked.map(({ time }) => `M${x.at(time)} ${MARGIN.top}V${height - MARGIN.bottom}`),
+    ].map((d) => svg("path", { d, class: "guide", stroke: d.includes("H") ? RED : GREY, "stroke-dasharray": 4 }));
+    place(this.#axes, [...grid, ...guides, ...timeAxis(range, width, height, left)]);
     this.paint(blank(this.canvas, this.frame), this.frame);
     const markers = (data.markers ?? []).map(({ time, value = -Infinity, label, href }) => {
       const top = Math.max(MARGIN.top, Math.min(y.at(value), height - MARGIN.bottom));
@@ -116,7 +122,8 @@ export class TimeChart {
 function layOut(data, legend, width, height) {
   const { times, step = 0, kind = "lines" } = data;
   const shown = data.series.filter(({ name }) => legend.shows(name));
-  const values = { low: Infinity, high: -Infinity, isWhole: true };
+  const levels = data.levels ?? [];
+  const values = { low: Math.min(...levels), high: Math.max(...levels), isWhole: levels.every(Number.isInteger) };
   for (const index of times.keys()) {
     eachMark(data, shown, index, (_at, _base, end) => {
       if (end < values.low) values.low = end;

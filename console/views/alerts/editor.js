@@ -5,7 +5,7 @@ import { askUntilDone } from "../../ui/ask.js";
 import { button, toolbar } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
 import { span, text } from "./fields.js";
-import { ruleForm, ruleOfPanel } from "./form.js";
+import { readPanel, ruleForm, ruleOfPanel, shownUnit } from "./form.js";
 import { Conflict, changeRule, definitionOf, loadGroups } from "./groups.js";
 import { periodTabs, testRules, valuesCard } from "./past.js";
 
@@ -29,6 +29,9 @@ export async function editorPage(signal) {
   const original = { before, at: before && home.rules.indexOf(before) };
   const initial = before ?? (param("panel") ? ruleOfPanel(param("panel")) : {});
 
+  const chart = initial.panel ?? (!before && param("panel") && readPanel(param("panel")));
+  const origin = { isNew: !before, unit: chart ? shownUnit(chart) : "" };
+
   const group = text("Group", home.name, "", { required: true, readonly: !!before, list: "rule-groups" });
   const interval = span("Interval of the group", home.interval, "1m", "");
   const groupName = () => group.read() ?? DEFAULT_GROUP;
@@ -40,11 +43,11 @@ export async function editorPage(signal) {
     shownInterval = stored(groupName()).interval;
   });
   const settings = () => (interval.read() === shownInterval ? {} : { interval: interval.read() });
-  const fields = ruleForm(initial, destinations, home.notify ?? [], [group.element, interval.element]);
+  const fields = ruleForm(initial, destinations, home.notify ?? [], [group.element, interval.element], origin);
 
   /** The query of a chart has a result at all times, so it would always fire. @param {Row} rule */
-  const lacksThreshold = ({ expr, panel, above, below, absent }) =>
-    !before && (panel || (expr && expr === initial.expr)) && (above ?? below ?? absent) === undefined;
+  const lacksThreshold = ({ measure, expr, panel, above, below, absent }) =>
+    (measure || (!before && (panel || (expr && expr === initial.expr)))) && (above ?? below ?? absent) === undefined;
 
   const [values, past] = [region("card values"), region("card past")];
   function preview() {
@@ -52,15 +55,16 @@ export async function editorPage(signal) {
       const { alert, labels, annotations, notify, ...rule } = fields.read();
       const isComplete = !rule.record && !form.querySelector(".entry.whole :invalid, [pattern]:invalid");
       const tested = { ...stored(groupName()), ...settings(), rules: [{ ...rule, alert: "This rule" }] };
-      const { search, by, expr, panel, errors } = rule;
+      const { search, by, expr, panel, errors, measure, above, below } = rule;
+      const unit = measure ? shownUnit({ query: { measure } }) : origin.unit;
       values.load(
-        [search, by, expr, panel, errors, isComplete],
-        async (loading) => isComplete && valuesCard(rule, loading),
+        [search, by, expr, panel, errors, measure, above, below, isComplete],
+        async (loading) => isComplete && valuesCard(rule, unit, loading),
       );
       past.load([tested, isComplete, param("since")], async (loading) => {
         if (lacksThreshold(rule))
           return h("p", "alert muted", "Give a threshold to see when the rule would have fired.");
-        return isComplete && testRules({ groups: [{ ...tested, name: "test", notify: [] }] }, loading);
+        return isComplete && testRules({ groups: [{ ...tested, name: "test", notify: [] }] }, loading, unit);
       });
     } catch (error) {
       past.load([`${error}`], () => Promise.reject(error));

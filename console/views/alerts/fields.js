@@ -26,10 +26,21 @@ export function text(label, value, hint = "", attributes = {}) {
 /** @param {string} label @param {string | undefined} value @param {string} placeholder the default @param {string} hint */
 export const span = (label, value, placeholder, hint) => text(label, value, hint, { ...DURATION, placeholder });
 
-/** @param {string} label @param {number | undefined} value @returns {Field} */
-export function number(label, value) {
-  const input = h("input", { type: "number", step: "any", value });
-  return { element: labelled(label, input), read: () => (input.value === "" ? undefined : input.valueAsNumber) };
+/**
+ * A threshold in the unit that its chart shows: a share is in percent.
+ * @param {string} label @param {number | string | undefined} value @param {string} unit of the values @returns {Field}
+ */
+export function threshold(label, value, unit) {
+  const [, digits, written] = /^(.*?) ?([a-z/%]*)$/.exec(`${value ?? ""}`) ?? [];
+  const isShare = unit === "ratio" && !written;
+  const shown = isShare && digits ? Number((Number(digits) * 100).toPrecision(12)) : digits;
+  const input = h("input", { type: "number", step: "any", value: shown });
+  const suffix = isShare ? "%" : written;
+  const read = () => {
+    if (input.value === `${shown}`) return value;
+    return input.value === "" ? undefined : suffix ? input.value + suffix : input.valueAsNumber;
+  };
+  return { element: labelled(label, input, (suffix || unit) && `In ${suffix || unit}`), read };
 }
 
 /** @param {string} label @param {string | undefined} value @param {string} hint @param {Attributes} attributes @returns {Field} */

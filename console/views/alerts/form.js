@@ -1,15 +1,22 @@
 /** @file The form of a rule: its kinds, the members of each, and the rule that a panel suggests. */
 import { h, place } from "../../lib/dom.js";
-import { kindOf, listOf, titleOf } from "../dashboards/model.js";
-import { box, choice, code, number, pairs, several, span, text } from "./fields.js";
+import { kindOf, listOf, titleOf, unitOf } from "../dashboards/model.js";
+import { box, choice, code, pairs, several, span, text, threshold } from "./fields.js";
+import { sentence } from "./sentence.js";
 
 /** @import { Row } from "../../lib/api.js" */
 /** @import { Field } from "./fields.js" */
+/** @typedef {{ isNew: boolean, unit: string }} Origin the unit is that of the chart that the rule was made of */
 
 const NAME_CHARS_MAX = 64;
 const ALERT = "for keep_firing_for labels annotations notify";
 /** @type {Record<string, { title: string, hint: string, members: string }>} */
 const KINDS = {
+  measure: {
+    title: "Measure",
+    hint: "The figure is the one that its view shows, over the window that ends at each evaluation.",
+    members: "sentence by window keep_firing_for labels annotations notify",
+  },
   search: {
     title: "Count of a search",
     hint: "Fires while the number of events in the window is beyond a threshold. Without one, any event is enough.",
@@ -37,7 +44,7 @@ const KINDS = {
   },
   panel: {
     title: "Panel",
-    hint: "The value of each series over the window is compared with the thresholds. That of a funnel or a cohort is a share from 0 to 1.",
+    hint: "The value of each series over the window is compared with the thresholds.",
     members: `panel above below window absent ${ALERT}`,
   },
   record: {
@@ -51,15 +58,24 @@ const CHANGES = { new_or_returned: "New or returned", new: "New", returned: "Ret
 /** @param {Row} rule */
 function ruleKind(rule) {
   if (rule.expr !== undefined) return rule.record ? "record" : "promql";
-  return ["sql", "panel", "errors"].find((name) => rule[name] !== undefined) ?? (rule.absent ? "missing" : "search");
+  if (Object.keys(rule).length === 0) return "measure";
+  return (
+    ["measure", "sql", "panel", "errors"].find((name) => rule[name] !== undefined) ??
+    (rule.absent ? "missing" : "search")
+  );
 }
 
-/** Searches, tables of SQL and single expressions become plain rules. @param {string} json @returns {Row} */
+/** The unit in which a panel shows the values that a rule compares. @param {import("../dashboards/model.js").Panel} panel */
+export const shownUnit = (panel) => unitOf(panel) || (panel.query.funnel || panel.query.cohort ? "ratio" : "");
+
+/** Measures, searches, tables of SQL and single expressions become plain rules. @param {string} json @returns {Row} */
 export function ruleOfPanel(json) {
-  const { width, height, ...panel } = readPanel(json);
+  const { width, height, legend, thresholds, releases, ...panel } = readPanel(json);
   const { query } = panel;
   const alert = [...titleOf(panel)].slice(0, NAME_CHARS_MAX).join("");
   const [expr, ...others] = listOf(query.promql);
+  if (query.measure)
+    return { alert, measure: query.measure, search: query.search, by: listOf(query.by), above: thresholds?.[0] };
   // Stacked bars add up to one count.
   if (kindOf(query) === "search")
     return { alert, search: query.search, by: panel.display === "bars" ? [] : listOf(query.by) };
@@ -69,7 +85,7 @@ export function ruleOfPanel(json) {
 }
 
 /** @param {string} json @returns {import("../dashboards/model.js").Panel} */
-function readPanel(json) {
+export function readPanel(json) {
   try {
     const panel = JSON.parse(json);
     if (typeof panel.query === "object" && panel.query !== null) return panel;
@@ -77,8 +93,8 @@ function readPanel(json) {
   throw new Error('A panel is JSON such as {"query": {"search": "level:error"}}.');
 }
 
-/** @param {Row} rule @param {string[]} destinations @param {string[]} inherited the destinations of its group @returns {Record<string, Field>} */
-function fieldsOf(rule, destinations, inherited) {
+/** @param {Row} rule @param {string[]} destinations @param {string[]} inherited the destinations of its group @param {Origin} origin @returns {Record<string, Field>} */
+function fieldsOf(rule, destinations, inherited, { isNew, unit }) {
   const search = code("Search", rule.search, "", { placeholder: "service_name:cart level:>=error" });
   const by = text("Split by", rule.by?.join(", "), "An alert for each value", { placeholder: "service_name" });
   const panel = code("Panel as JSON", rule.panel && JSON.stringify(rule.panel, null, 1), "", {
@@ -87,6 +103,7 @@ function fieldsOf(rule, destinations, inherited) {
   });
   const fallback = inherited.length > 0 ? `those of the group (${inherited.join(", ")})` : "the default ones";
   return {
+    sentence: sentence(rule, isNew),
     search: { ...search, read: () => search.read() ?? "" },
     sql: code("Statement", rule.sql, "The table events has only the window.", { required: true }),
     expr: code("Expression", rule.expr, "", { required: true }),
@@ -100,8 +117,8 @@ function fieldsOf(rule, destinations, inherited) {
           ?.split(/\s*,\s*/)
           .filter(Boolean),
     },
-    above: number("Above", rule.above),
-    below: number("Below", rule.below),
+    above: threshold("Above", rule.above, unit),
+    below: threshold("Below", rule.below, unit),
     absent: box("Fire when there is no result instead", rule.absent),
     window: span("Window", rule.window, rule.panel?.range ?? "5m", "The time that it looks at"),
     lookback: span("Look back", rule.lookback, "1h", "How long a value is expected"),
@@ -120,12 +137,12 @@ function fieldsOf(rule, destinations, inherited) {
   };
 }
 
-/** @param {Row} rule @param {string[]} destinations @param {string[]} inherited @param {Node[]} extra goes after the name */
-export function ruleForm(rule, destinations, inherited, extra) {
+/** @param {Row} rule @param {string[]} destinations @param {string[]} inherited @param {Node[]} extra goes after the name @param {Origin} origin */
+export function ruleForm(rule, destinations, inherited, extra, origin) {
   const titles = Object.fromEntries(Object.entries(KINDS).map(([name, { title }]) => [name, title]));
   const name = text("Name", rule.alert ?? rule.record, "", { required: true });
   const kind = choice("Kind", titles, ruleKind(rule));
-  const fields = fieldsOf(rule, destinations, inherited);
+  const fields = fieldsOf(rule, destinations, inherited, origin);
   const [element, hint] = [h("div", "entries"), h("p", "muted whole")];
   const members = () => KINDS[kind.read()].members.split(" ");
   function show() {
@@ -141,7 +158,11 @@ export function ruleForm(rule, destinations, inherited, extra) {
       ...(kind.read() === ruleKind(rule) && rule),
       [kind.read() === "record" ? "record" : "alert"]: name.read(),
       ...(kind.read() === "missing" && { absent: true }),
-      ...Object.fromEntries(members().map((key) => [key, fields[key].read()])),
+      ...Object.fromEntries(
+        members().flatMap((key) =>
+          key === "sentence" ? Object.entries(fields[key].read()) : [[key, fields[key].read()]],
+        ),
+      ),
     }),
   };
 }

@@ -35,6 +35,6 @@ export function spanText(ms) {
   return ms / size + unit;
 }
 
-/** Any sender can store an event that looks like a transition, so only links to Explore count. @param {unknown} href */
+/** Any sender can store an event that looks like a transition, so only links to Explore and Errors count. @param {unknown} href */
 export const eventsLink = (href) =>
-  typeof href === "string" && href.startsWith("explore?") && h("a", { class: "button small", href }, "Events");
+  typeof href === "string" && /^(explore|errors)\?/.test(href) && h("a", { class: "button small", href }, "Events");

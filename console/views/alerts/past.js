@@ -4,6 +4,7 @@ import { json } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
 import { count, dateTime, duration, plural, RED } from "../../lib/format.js";
 import { DAY, stepOf } from "../../lib/time.js";
+import { unitFormat } from "../../lib/units.js";
 import { param } from "../../lib/url.js";
 import { tabs } from "../../ui/controls.js";
 import { heading, muted } from "../../ui/parts.js";
@@ -25,16 +26,16 @@ const PAGE_ROWS = 10;
 export const periodTabs = (signal) => [muted("Test on the past"), tabs("since", PERIODS, signal, {}, "7d")];
 
 /** @param {object} file @param {AbortSignal} signal */
-export async function testRules(file, signal) {
+export async function testRules(file, signal, unit = "") {
   const since = Object.keys(PERIODS).find((one) => one === param("since")) ?? "7d";
   /** @type {{ from_ms: number, to_ms: number, rules: Test[] }} */
   const { from_ms: from, to_ms: to, rules } = await json(`rules/test?since=${since}`, { body: file, signal });
   if (rules.length === 0) return h("p", "alert muted", "The file has no alert rules.");
-  return rules.map((rule) => outcome(rule, { from, to }, PERIODS[since]));
+  return rules.map((rule) => outcome(rule, { from, to }, PERIODS[since], unit));
 }
 
-/** @param {Test} test @param {Range} range @param {string} period */
-function outcome({ name, alerts, warnings, error }, range, period) {
+/** @param {Test} test @param {Range} range @param {string} period @param {string} unit */
+function outcome({ name, alerts, warnings, error }, range, period, unit) {
   const fired = alerts
     .flatMap((alert) =>
       alert.fired_at_ms ? { ...alert, from: alert.fired_at_ms, to: alert.ended_at_ms ?? range.to } : [],
@@ -62,7 +63,12 @@ function outcome({ name, alerts, warnings, error }, range, period) {
             cell: ({ from, to, ended_at_ms }) => (ended_at_ms ? duration(to - from) : "until now"),
           },
           { title: "Labels", cell: ({ labels }) => h("div", "row", labelBadges(labels)) },
-          { title: "Value", numeric: true, sortBy: ({ value }) => value, cell: ({ value }) => valueText(value) },
+          {
+            title: "Value",
+            numeric: true,
+            sortBy: ({ value }) => value,
+            cell: ({ value }) => (unit && typeof value === "number" ? unitFormat(unit)(value) : valueText(value)),
+          },
           { title: "Open", cell: ({ link }) => eventsLink(link) },
         ],
         PAGE_ROWS,
@@ -82,12 +88,15 @@ function timeline(fired, range) {
   return new TimeChart({ height: 90 }).setData({ label, times, series, range, step, kind: "stacked" }).element;
 }
 
-/** Helps to choose a threshold. Rows of SQL and error groups have no chart. @param {Row} rule @param {AbortSignal} signal */
-export async function valuesCard({ search, by, expr, sql, errors, panel: own }, signal) {
+/** Helps to choose a threshold. Rows of SQL and error groups have no chart. @param {Row} rule @param {string} unit @param {AbortSignal} signal */
+export async function valuesCard({ search, by, expr, sql, errors, measure, above, below, panel: own }, unit, signal) {
   if (sql || errors) return false;
-  const plain = expr ? { query: { promql: expr } } : { query: { search, by }, display: "bars" };
-  // Thresholds have no unit.
-  const panel = own ? { ...own, unit: "" } : plain;
+  const plain = expr
+    ? { query: { promql: expr } }
+    : { query: { search, by, measure }, display: measure ? "lines" : "bars" };
+  // A count is over the window, and a bar over another time.
+  const thresholds = unit || expr ? [above, below].filter((one) => one !== undefined) : [];
+  const panel = { ...(own ?? plain), unit, thresholds };
   const view = new PanelView();
   const range = { from: Date.now() - DAY, to: Date.now() };
   for await (const { data, error } of runPanels([panel], { range }, signal)) {
@@ -95,5 +104,8 @@ export async function valuesCard({ search, by, expr, sql, errors, panel: own }, 
     if (error || !data) return false;
     view.show(panel, data);
   }
-  return [heading(`${own || expr ? "Values" : "Events"} in the last ${panel.range ?? "24 hours"}`), view.element];
+  return [
+    heading(`${own || expr || measure ? "Values" : "Events"} in the last ${panel.range ?? "24 hours"}`),
+    view.element,
+  ];
 }

@@ -25,7 +25,7 @@ export const paths = {
     choice("Paths", "direction", { after: "After", before: "Before" }),
     eventField("Event", "around", "The start of a session"),
     choice("Steps", "depth", { 2: "2", 3: "3", 4: "4", 5: "5", 7: "7" }, "4"),
-    choice("Name pages by", "label", { path: "Their path", event: "Their event" }),
+    choice("Name pages by", "label", { path: "Their route", event: "Their event" }),
     gapChoice(),
   ],
 
@@ -40,8 +40,7 @@ export const paths = {
       depth,
       limit: PATHS_MAX,
       gap: param("gap"),
-      // Tracked events have http_path too, but only page views have this property.
-      label: param("label") === "event" ? "" : "properties.path",
+      label: param("label") === "event" ? "" : "page",
       actor: scope.actor.id,
     });
     const [{ paths, sessions }, hint] = await Promise.all([

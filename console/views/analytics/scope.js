@@ -1,6 +1,5 @@
 /** @file What all reports share: the events that they cover and who is counted, for the analytics API and for SQL. */
 import { json, quote } from "../../lib/api.js";
-import { PRODUCT_SQL } from "../../lib/conditions.js";
 import { count } from "../../lib/format.js";
 import { searchSql } from "../../lib/search.js";
 import { bounds, zoneName } from "../../lib/time.js";
@@ -54,7 +53,7 @@ export const analyse = (kind, body, signal) => json(`analytics/${kind}`, { body,
 export const eventStep = (name) => ({ event: name === ANY ? "*" : name });
 
 /** @param {string} name */
-export const eventSql = (name) => (name === ANY ? PRODUCT_SQL : `event_name = ${quote(name)}`);
+export const eventSql = (name) => (name === ANY ? "is_product_event" : `event_name = ${quote(name)}`);
 
 /** @param {string} name */
 export const eventLabel = (name) => (name === ANY ? "Any event" : name);

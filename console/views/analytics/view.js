@@ -1,6 +1,5 @@
 /** @file Analytics: a form and the chart of one report. Selecting a part of a chart lists the people behind it. */
 import { facets, json } from "../../lib/api.js";
-import { PRODUCT_SQL } from "../../lib/conditions.js";
 import { fill, h } from "../../lib/dom.js";
 import { computedFields } from "../../lib/search.js";
 import { bounds, currentRange, rangeKey } from "../../lib/time.js";
@@ -31,7 +30,7 @@ import { sessions } from "./sessions.js";
 
 const REPORTS = new Map(Object.entries({ counts, cohorts, sessions, paths }));
 const TABS = { "": "Funnel", counts: "Counts", cohorts: "Cohorts", sessions: "Sessions", paths: "Paths" };
-const SPLITS = "device_type os_name geo_country campaign_source campaign_medium campaign_name http_path".split(" ");
+const SPLITS = "device_type os_name geo_country campaign_source campaign_medium campaign_name http_route".split(" ");
 
 /** @type {import("../../main.js").View} */
 export default function analytics(page, signal) {
@@ -51,7 +50,7 @@ export default function analytics(page, signal) {
       const range = currentRange(DEFAULT_RANGE);
       /** @type {[Awaited<ReturnType<typeof facets>>, { paths: string[] }]} */
       const [found, stored] = await Promise.all([
-        facets({ fields: ["event_name"], filters: [PRODUCT_SQL], limit: 400, ...bounds(range) }, loading),
+        facets({ fields: ["event_name"], filters: ["is_product_event"], limit: 400, ...bounds(range) }, loading),
         json(`fields?${new URLSearchParams(bounds(range))}`, { signal: loading }),
       ]);
       const names = found.facets[0].values;

@@ -1,23 +1,21 @@
 /** @file Outliers: finds what sets the events in a region of the latency heat map apart from the others. */
 
 import { BANDS_PER_DECADE, bandStart, heatmap } from "../../charts/heatmap.js";
-import { sql } from "../../lib/api.js";
+import { json, sql } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
 import { BLUE, count, PALETTE, percent, plural } from "../../lib/format.js";
-import { searchSql } from "../../lib/search.js";
-import { bucketSql, currentRange, iso, rangeKey, rangeParams, rangeSql, stepOf } from "../../lib/time.js";
-import { link, param, setParams, watch } from "../../lib/url.js";
+import { allOf, searchSql } from "../../lib/search.js";
+import { bounds, bucketSql, currentRange, iso, rangeKey, rangeParams, rangeSql, stepOf } from "../../lib/time.js";
+import { link, navigate, param, setParams, watch } from "../../lib/url.js";
 import { searchBox } from "../../ui/controls.js";
 import { keepActions } from "../../ui/keep.js";
 import { button, card, empty, heading, linkButton, muted, swatch, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
-import { rank } from "./rank.js";
 
+/** @import { Row } from "../../lib/api.js" */
 /** @import { Cell, Selection } from "../../charts/heatmap.js" */
 
-const SAMPLE_EVENTS = 1000;
-const SCORE_MIN = 0.01;
 const SELECTED = PALETTE[2];
 const BAND_SQL = `CAST(floor(log10(least(greatest(duration_ms, 0.001), 1e9)) * ${BANDS_PER_DECADE}) AS BIGINT)`;
 
@@ -38,7 +36,7 @@ export default function compare(page, signal) {
       const result = region("compare");
       watch(["box"], loading, () => {
         chart.redraw();
-        result.load([param("box")], (comparing) => differences(where, comparing));
+        result.load([param("box")], (comparing) => differences(range, comparing));
       });
       const slowest = button("Select the slowest 5%", () => select({ ...range, ...slowestBands(cells) }), {
         class: "small",
@@ -72,44 +70,33 @@ function slowestBands(cells) {
   return { low: sorted[index].band, high: sorted[0].band + 1 };
 }
 
-/** Samples by a hash of the position, so that a link gives the same result. @param {string} where @param {number} total @param {AbortSignal} signal */
-function sample(where, total, signal) {
-  const prime = 2_147_483_647;
-  const threshold = Math.ceil((prime * SAMPLE_EVENTS) / total);
-  return sql(
-    `SELECT * FROM events WHERE ${where} AND _seq % ${prime} * 1327217885 % ${prime} < ${threshold} LIMIT ${2 * SAMPLE_EVENTS}`,
-    signal,
-  );
+/** The search for the durations of a box. The outermost bands have all that are beyond them. @param {Selection} box */
+function durations({ low, high }) {
+  const [from, to] = [low, high].map((band) => Number(bandStart(band).toPrecision(12)));
+  return [from > 0.001 && `duration_ms:>=${from}`, to <= 1e9 && `duration_ms:<${to}`].filter(Boolean).join(" ");
 }
 
-/** @param {string} where @param {AbortSignal} signal */
-async function differences(where, signal) {
+/** @param {import("../../lib/time.js").Range} range @param {AbortSignal} signal */
+async function differences(range, signal) {
   const box = selection();
   if (!box)
     return empty(
       "Drag a box around the events that look unusual",
       "Every field is ranked by how much it differs between those events and the rest.",
     );
-  const inBox = `timestamp >= '${iso(box.from)}' AND timestamp < '${iso(box.to)}' AND ${BAND_SQL} BETWEEN ${box.low} AND ${box.high - 1}`;
-  const [{ total, selected }] = await sql(
-    `SELECT count(*) AS total, count(*) FILTER (WHERE ${inBox}) AS selected FROM events WHERE ${where}`,
-    signal,
-  );
+  const query = new URLSearchParams({
+    q: allOf("duration_ms:*", param("q")),
+    selection: `timestamp:>=${iso(box.from)} timestamp:<${iso(box.to)} ${durations(box)}`,
+    ...bounds(range),
+  });
+  /** @type {{ total: number, selected: number, sampled: number, different: Row[], alike: string[] }} */
+  const { total, selected, sampled, different, alike } = await json(`outliers?${query}`, { signal });
   if (selected === 0 || selected === total)
     return empty(
       `The box contains ${selected === 0 ? "no" : "all"} events`,
       "A comparison needs events inside and outside of it.",
     );
-  const [inside, outside] = await Promise.all([
-    sample(`${where} AND ${inBox}`, selected, signal),
-    sample(`${where} AND NOT (${inBox})`, total - selected, signal),
-  ]);
-  const { different = [], alike = [] } = Object.groupBy(rank(inside, outside), ({ score }) =>
-    score >= SCORE_MIN ? "different" : "alike",
-  );
-  const [low, high] = [box.low, box.high].map((band) => Number(bandStart(band).toPrecision(6)));
-  const q = `${param("q")} duration_ms:>=${low} duration_ms:<${high}`.trim();
-  const sampled = inside.length + outside.length;
+  const q = `${param("q")} ${durations(box)}`.trim();
   return [
     heading(
       "Fields that differ most",
@@ -120,28 +107,29 @@ async function differences(where, signal) {
     ),
     h("div", "differences", different.map(fieldCard)),
     alike.length > 0 &&
-      h(
-        "details",
-        "muted",
-        h("summary", {}, `No difference in ${plural(alike.length, "field")}`),
-        alike.map(({ field }) => field).join(", "),
-      ),
+      h("details", "muted", h("summary", {}, `No difference in ${plural(alike.length, "field")}`), alike.join(", ")),
   ];
 }
 
-/** @param {ReturnType<typeof rank>[number]} ranked */
-function fieldCard({ field, shares, score }) {
+/** A value of the spans below the events leads to the traces that have both. @param {Row} ranked */
+function fieldCard({ field, is_of_descendants: isBelow, values, score }) {
+  /** @param {string} search */
+  const open = (search) =>
+    isBelow
+      ? navigate(link("trace", { q: allOf(param("q"), search) }))
+      : setParams({ q: `${param("q")} ${search}`.trim() });
   const bar = (/** @type {number} */ share, /** @type {string} */ color) =>
     h("span", { class: "share number", style: { "--share": `${share * 100}%`, "--color": color } }, percent(share));
   return card(
     heading(field, h("span", { class: "badge", title: "Difference, from 0 to 100" }, Math.round(score * 100))),
-    shares
+    isBelow && h("p", "muted below", "In child spans"),
+    values
       .slice(0, 3)
-      .map(({ label, filter, inside, outside }) =>
+      .map((/** @type {Row} */ { value, search, selected, others }) =>
         button(
-          [h("span", "clip grow", label.slice(0, 200)), h("span", "pair", bar(inside, SELECTED), bar(outside, BLUE))],
-          () => setParams({ q: `${param("q")} ${filter}`.trim() }),
-          { title: `Filter by ${filter.slice(0, 200)}` },
+          [h("span", "clip grow", value ?? "(not set)"), h("span", "pair", bar(selected, SELECTED), bar(others, BLUE))],
+          () => open(search),
+          { title: search && `${isBelow ? "Traces with" : "Filter by"} ${search}`, disabled: !search },
         ),
       ),
   );

@@ -20,7 +20,13 @@ const LATE_MS = 120_000;
 const COMPLETE_MS = 300_000;
 
 /** @param {Panel} panel */
-const requestOf = ({ query, display, range }) => ({ query, display, range });
+const requestOf = ({ query, display, range, thresholds, releases, unit }) => ({
+  query,
+  display,
+  range,
+  releases,
+  ...(thresholds && { thresholds, unit }),
+});
 
 export class Board {
   element = h("div", "board");

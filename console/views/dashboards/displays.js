@@ -118,13 +118,12 @@ export function listing(panel, data, rows) {
   if (panel.display !== "events" || !rows.every(isEvent)) return resultTable(rows, data.columns);
   const lines = rows.map((row) => {
     const [event, text] = [refOf(row), withoutColors(`${row.text}`)];
-    const isError = row.outcome === "error" || ["error", "fatal"].includes(row.log_level);
     return h(
       "a",
       { href: eventsLink(data.events, data.from_ms, data.to_ms, { event }), "data-key": event, title: text },
       muted(dateTime(parseTime(row.timestamp)).slice(5)),
       row.service_name && swatch(`${row.service_name}`),
-      h("span", `clip grow${isError ? " bad" : ""}`, text),
+      h("span", `clip grow${row.is_error ? " bad" : ""}`, text),
       muted(duration(row.duration_ms)),
     );
   });

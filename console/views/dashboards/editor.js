@@ -1,7 +1,7 @@
 /** @file The dialog that edits a panel, with a preview. */
 import { h, place } from "../../lib/dom.js";
 import { button, heading, select } from "../../ui/parts.js";
-import { askFor, durationOf, input, labelled } from "./form.js";
+import { askFor, durationOf, input, itemsOf, labelled } from "./form.js";
 import { kindOf, SIZE_MAX, sizeOf, withoutEmpty } from "./model.js";
 import { PanelView } from "./panel.js";
 import { FORMS, searchField } from "./query-form.js";
@@ -9,7 +9,15 @@ import { runPanels } from "./run.js";
 
 /** @import { Panel } from "./model.js" */
 
-const KINDS = { search: "Search", sql: "SQL", promql: "PromQL", count: "Count", funnel: "Funnel", cohort: "Cohorts" };
+const KINDS = {
+  search: "Search",
+  measure: "Measure",
+  sql: "SQL",
+  promql: "PromQL",
+  count: "Count",
+  funnel: "Funnel",
+  cohort: "Cohorts",
+};
 const DISPLAYS = {
   lines: "Lines",
   bars: "Bars",
@@ -30,6 +38,13 @@ export async function editPanel(given, inputs, signal) {
   const display = select(DISPLAYS, panel.display ?? "lines", {});
   const unit = input(panel.unit, "None", { list: "panel-units" });
   const range = input(panel.range, "Shared");
+  const legend = input(panel.legend, "{{service_name}}");
+  const thresholds = input(panel.thresholds?.join(", "), "5%, 300ms or 20");
+  const releases = h("input", {
+    type: "checkbox",
+    checked: panel.releases,
+    style: { width: "auto", height: "auto", margin: "0" },
+  });
   const [width, height] = /** @type {const} */ (["width", "height"]).map((side) =>
     input(sizeOf(panel)[side], "", { type: "number", min: 1, max: SIZE_MAX[side], required: true }),
   );
@@ -72,6 +87,9 @@ export async function editPanel(given, inputs, signal) {
       range: durationOf(range),
       display: display.value,
       unit: unit.value.trim(),
+      legend: legend.value.trim(),
+      thresholds: itemsOf(thresholds).map((text) => (Number.isFinite(Number(text)) ? Number(text) : text)),
+      releases: releases.checked || undefined,
       width: Number(width.value),
       height: Number(height.value),
     });
@@ -81,8 +99,7 @@ export async function editPanel(given, inputs, signal) {
   async function run(event) {
     let { lifetime } = running;
     try {
-      const { query, display, range, unit } = read();
-      const shown = { query, display, range, unit };
+      const { title: _title, width: _width, height: _height, ...shown } = read();
       if (event?.type === "change" && JSON.stringify(shown) === running.key) return;
       lifetime.abort();
       lifetime = new AbortController();
@@ -118,6 +135,8 @@ export async function editPanel(given, inputs, signal) {
       "side-by-side",
       Object.entries({ Unit: unit, "Own range": range, Width: width, Height: height }).map((pair) => labelled(...pair)),
     ),
+    h("div", "side-by-side", labelled("Thresholds", thresholds), labelled("Names of series", legend)),
+    h("label", { style: { display: "flex", "align-items": "center" } }, releases, "Mark releases"),
     h(
       "datalist",
       { id: "panel-units" },

@@ -1,9 +1,10 @@
 /** @file The JSON of panels, dashboards and their results, and what follows from it. */
+import { MEASURE_TITLES, MEASURES } from "../../lib/measures.js";
 import { DAY } from "../../lib/time.js";
 
 /** @import { Row } from "../../lib/api.js" */
-/** @typedef {{ search?: string, by?: string | string[], sql?: string, promql?: string | string[], count?: Row, funnel?: Row, cohort?: Row }} Query */
-/** @typedef {{ query: Query, title?: string, range?: string, display?: string, unit?: string, width?: number, height?: number }} Panel */
+/** @typedef {{ search?: string, by?: string | string[], measure?: string, sql?: string, promql?: string | string[], count?: Row, funnel?: Row, cohort?: Row }} Query */
+/** @typedef {{ query: Query, title?: string, range?: string, display?: string, unit?: string, legend?: string, thresholds?: (number | string)[], releases?: boolean, width?: number, height?: number }} Panel */
 /** @typedef {{ name: string, field?: string, label?: string, values?: string[], default?: string }} Variable */
 /** @typedef {{ title: string, description?: string, range?: string, refresh?: string, variables?: Variable[], panels: Panel[] }} Dashboard */
 /** @typedef {{ labels: Record<string, string>, points: [number, number | null][], events: string }} Series */
@@ -17,6 +18,8 @@ import { DAY } from "../../lib/time.js";
  * @property {Row[]} [rows]
  * @property {string[]} columns
  * @property {string} events the search for the events behind the panel
+ * @property {number[]} [thresholds]
+ * @property {Series[]} [releases]
  * @property {string[]} warnings
  */
 
@@ -33,15 +36,19 @@ export const listOf = (texts) => [texts ?? []].flat();
 
 /** @param {Query} query */
 export const kindOf = (query) =>
-  /** @type {const} */ (["sql", "promql", "count", "funnel", "cohort"]).find((kind) =>
+  /** @type {const} */ (["measure", "sql", "promql", "count", "funnel", "cohort"]).find((kind) =>
     kind === "promql" ? listOf(query.promql).length > 0 : query[kind] !== undefined,
   ) ?? "search";
+
+/** A measure has its own unit. @param {Panel} panel */
+export const unitOf = ({ unit = "", query }) => MEASURES[query.measure ?? ""]?.unit ?? unit;
 
 /** The title, or else the query. @param {Panel} panel */
 export function titleOf({ title, query }) {
   const kind = kindOf(query);
   const own = {
     search: query.search || "All events",
+    measure: [MEASURE_TITLES[query.measure ?? ""], query.search].filter(Boolean).join(": "),
     sql: query.sql,
     promql: listOf(query.promql)[0],
     count: query.count?.event || "Count",

@@ -1,9 +1,10 @@
 /** @file Turns the series of a panel into the data of a time chart: lines, bars or a heat map. */
 import { columnsOf } from "../../charts/time/columns.js";
+import { term } from "../../lib/conditions.js";
 import { BLUE, colorOf, duration, PALETTE, RED } from "../../lib/format.js";
 import { unitFormat } from "../../lib/units.js";
 import { kindOf, listOf, titleOf } from "./model.js";
-import { formatFor, pointLink } from "./series.js";
+import { eventsLink, formatFor, pointLink } from "./series.js";
 
 /** @import { Data, Panel } from "./model.js" */
 /** @import { Named } from "./series.js" */
@@ -21,11 +22,15 @@ export function overTime(panel, data, found, { open, colors }) {
     : source === "search" && !listOf(query.by)[0]
       ? durations(found)
       : buckets(panel, found);
-  const isAdditive = !query.cohort && ["count", "sum"].includes(query.count?.aggregate || "count");
+  const isCount =
+    source === "search" || ["requests", "request_rate", "failed_requests", "exceptions"].includes(query.measure ?? "");
+  const isAdditive = query.measure
+    ? isCount
+    : !query.cohort && ["count", "sum"].includes(query.count?.aggregate || "count");
   const kind = display === "lines" ? "lines" : display === "heatmap" ? "cells" : isAdditive ? "stacked" : "bars";
   // A value of PromQL belongs to a moment, and its bar to the step before that.
   const shift = source === "promql" && kind !== "lines" ? step : 0;
-  const zeros = source === "search" && kind === "lines" ? zerosOf(data) : [];
+  const zeros = isCount && kind === "lines" ? zerosOf(data) : [];
   const palette = kind === "cells" ? all.map(() => BLUE) : colorsOf(all, colors);
   const columns = columnsOf(
     all.map(({ name, points }, at) => ({
@@ -46,6 +51,13 @@ export function overTime(panel, data, found, { open, colors }) {
     range: { from: data.from_ms, to: data.to_ms },
     format: isBanded ? undefined : formatFor(panel),
     fitsValues: source === "promql",
+    levels: kind === "cells" ? [] : data.thresholds,
+    markers: data.releases?.map(({ labels: { service, version }, points: [[time]] }) => ({
+      time,
+      label: `Release ${version}${service ? ` of ${service}` : ""}`,
+      href: eventsLink(term("service_version", version), time, Math.max(time + 1, data.to_ms)),
+      hasLine: true,
+    })),
     onPick: (time, at) => open(pointLink(panel, data, all[at], time + shift)),
   };
 }

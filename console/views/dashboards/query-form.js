@@ -1,7 +1,9 @@
 /** @file The fields of each kind of query. Members that have no field are kept. */
 import { h, loadStyle } from "../../lib/dom.js";
+import { MEASURE_TITLES } from "../../lib/measures.js";
 import { button, muted, select } from "../../ui/parts.js";
 import { completeSearch } from "../../ui/search-completion.js";
+import { suggested } from "../../ui/suggested.js";
 import { editor } from "../sql/editor.js";
 import { input, itemsOf, labelled, textArea } from "./form.js";
 import { listOf, withoutEmpty } from "./model.js";
@@ -45,7 +47,16 @@ export function searchField(search) {
 /** @type {Form} */
 function search(query) {
   const by = input(listOf(query.by).join(", "), "service_name, outcome");
-  return { fields: [labelled("Split by", by)], read: () => withoutEmpty({ by: itemsOf(by) }) };
+  return { fields: [labelled("Split by", suggested(by))], read: () => withoutEmpty({ by: itemsOf(by) }) };
+}
+
+/** @type {Form} */
+function measure(query) {
+  const [name, split] = [select(MEASURE_TITLES, query.measure ?? "", {}), search(query)];
+  return {
+    fields: [labelled("Measure", name), ...split.fields],
+    read: () => ({ measure: name.value, ...split.read() }),
+  };
 }
 
 /** @type {Form} */
@@ -94,7 +105,7 @@ function count(query) {
   const share = input(q ?? 0.95, "", { type: "number", min: 0, max: 1, step: "any" });
   const measure = select(AGGREGATES, aggregate, { onchange: () => describe() });
   const every = select({ "": "Automatic", minute: "Minute", hour: "Hour", ...PERIODS }, bucket, {});
-  const [fieldLabel, shareLabel] = [labelled("Of the field", field), labelled("Quantile", share)];
+  const [fieldLabel, shareLabel] = [labelled("Of the field", suggested(field)), labelled("Quantile", share)];
   function describe() {
     fieldLabel.hidden = ["count", "unique"].includes(measure.value);
     shareLabel.hidden = measure.value !== "percentile";
@@ -102,9 +113,9 @@ function count(query) {
   describe();
   return {
     fields: [
-      labelled("Event", event),
+      labelled("Event", suggested(event, "event_name")),
       sideBySide(labelled("Measure", measure), fieldLabel, shareLabel),
-      sideBySide(labelled("Split by", by), labelled("Per", every)),
+      sideBySide(labelled("Split by", suggested(by)), labelled("Per", every)),
       alsoSet(others),
     ],
     read: () => ({
@@ -142,7 +153,7 @@ function funnel(query) {
   const stepFilters = given.flatMap((/** @type {Row} */ { filters = [] }) => filters);
   const fields = [
     labelled("Steps, one event per line", names),
-    sideBySide(labelled("Within", within), labelled("Split by", by)),
+    sideBySide(labelled("Within", within), labelled("Split by", suggested(by))),
     alsoSet({ ...others, "filters of steps": stepFilters }),
   ];
   return { fields, read };
@@ -158,8 +169,8 @@ function cohort(query) {
   const by = input(split, "properties.plan");
   return {
     fields: [
-      sideBySide(labelled("First event", start), labelled("For the first time", first)),
-      sideBySide(labelled("Returned for", again), labelled("Split by", by)),
+      sideBySide(labelled("First event", suggested(start, "event_name")), labelled("For the first time", first)),
+      sideBySide(labelled("Returned for", suggested(again, "event_name")), labelled("Split by", suggested(by))),
       sideBySide(labelled("Period", period), labelled("Periods", periods)),
       alsoSet(others),
     ],
@@ -178,4 +189,4 @@ function cohort(query) {
 }
 
 /** @type {Record<string, Form>} */
-export const FORMS = { search, sql, promql, count, funnel, cohort };
+export const FORMS = { search, measure, sql, promql, count, funnel, cohort };

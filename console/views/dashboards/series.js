@@ -5,7 +5,7 @@ import { DAY, rangeParams } from "../../lib/time.js";
 import { ratio, unitFormat } from "../../lib/units.js";
 import { link } from "../../lib/url.js";
 import { namesOf } from "../metrics/graph.js";
-import { kindOf, listOf } from "./model.js";
+import { kindOf, listOf, unitOf } from "./model.js";
 
 /** @import { Data, Panel, Series } from "./model.js" */
 /** @typedef {Series & { name: string }} Named */
@@ -16,9 +16,14 @@ const LOOKBACK_MS = 300_000;
 const CALENDAR = { [DAY]: "day", [7 * DAY]: "week", [30 * DAY]: "month" };
 
 /** The series that have a value. @param {Panel} panel @param {Data} data @returns {Named[]} */
-export function named({ query }, data) {
+export function named({ query, legend }, data) {
   const all = data.series.filter(({ points }) => points.some(([, value]) => value !== null));
-  const names = namesOf(all.map(({ labels }) => labels));
+  const filled = all.map(({ labels }) =>
+    legend?.replace(/\{\{\s*(.*?)\s*\}\}/g, (_, name) => (Object.hasOwn(labels, name) ? labels[name] : "")).trim(),
+  );
+  // The chart knows series by their names.
+  const isDistinct = legend && new Set(filled).size === all.length;
+  const names = isDistinct ? filled : namesOf(all.map(({ labels }) => labels));
   const kind = kindOf(query);
   const plain = kind === "search" ? "Events" : "Value";
   return all.map((series, at) => {
@@ -28,7 +33,8 @@ export function named({ query }, data) {
 }
 
 /** The format of the panel's unit, or of what its query measures. @param {Panel} panel */
-export function formatFor({ unit, query, display }) {
+export function formatFor(panel) {
+  const [{ query, display }, unit] = [panel, unitOf(panel)];
   if (unit) return unitFormat(unit);
   if (query.cohort || (query.funnel && display === "number")) return ratio;
   return query.count?.field && query.count.aggregate !== "count_distinct" ? formatOf([query.count.field]) : undefined;

@@ -1,13 +1,13 @@
-/** @file The page of an error group: its figures, a stack trace, and its newest occurrences. */
+/** @file The page of an error group: its figures, a stack trace with its context, and its newest occurrences. */
 
 import { TimeChart } from "../../charts/time/chart.js";
 import { columnsOf } from "../../charts/time/columns.js";
-import { json, quote } from "../../lib/api.js";
+import { json } from "../../lib/api.js";
 import { errorBox, h } from "../../lib/dom.js";
 import { count, dateTime, RED } from "../../lib/format.js";
 import { namePersons } from "../../lib/persons.js";
-import { allOf, searchSql } from "../../lib/search.js";
-import { parseTime, rangeKey, setRange } from "../../lib/time.js";
+import { allOf } from "../../lib/search.js";
+import { currentRange, parseTime, rangeKey, rangeParams, setRange } from "../../lib/time.js";
 import { link, linkWith, param, submit } from "../../lib/url.js";
 import { keepActions } from "../../ui/keep.js";
 import { button, card, heading, linkButton, muted, stats, swatch, toolbar } from "../../ui/parts.js";
@@ -15,6 +15,8 @@ import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { stackTrace } from "../../ui/stack.js";
 import { table } from "../../ui/table.js";
+import { context, places, precedingEvents } from "./context.js";
+import { mergedCard, mergeInto } from "./merge.js";
 import { ago, load } from "./parts.js";
 import { badge } from "./title.js";
 
@@ -30,15 +32,26 @@ export function groupPage(page, signal) {
 
 /** @param {AbortSignal} signal */
 async function render(signal) {
-  const path = `errors/${encodeURIComponent(param("id"))}`;
-  const group = await load(path, signal);
+  const group = await load(`errors/${encodeURIComponent(param("id"))}`, signal, { last: true });
+  const path = `errors/${group.fingerprint}`;
+  const range = { from: Date.parse(group.from), to: Date.parse(group.to) };
+  const isMoved = Math.abs(range.to - currentRange().to) > 60_000;
   /** @type {{ occurrences: Row[], person_ids: string[], services: string[] }} */
   const { occurrences, person_ids, services } = group;
   const shown = occurrences.find(({ id }) => id === param("occurrence")) ?? occurrences[0] ?? {};
   const personOf = await namePersons(person_ids, signal);
   const persons = person_ids.map((id) => h("a", { href: link("people", { id }) }, personOf(id).label));
-  const events = link("explore", { q: `error_fingerprint:${group.fingerprint}` });
+  const events = link("explore", { q: group.search, ...(isMoved && rangeParams(range)) });
+  const [where, before] = [region("card places"), region("card before")];
+  where.load([], async () => places(group, range, signal));
+  before.load([], async () => precedingEvents(shown, signal));
   return [
+    isMoved &&
+      h(
+        "p",
+        "alert muted",
+        `It did not occur in this time range. These are its occurrences from ${dateTime(range.from)} to ${dateTime(range.to)}.`,
+      ),
     card(
       h(
         "header",
@@ -71,8 +84,12 @@ async function render(signal) {
     ),
     card(
       heading("Stack trace", muted(shown.timestamp && dateTime(parseTime(shown.timestamp))), links(shown)),
+      context(shown),
       shown.error_stack ? stackTrace(shown.error_stack) : h("p", "pad muted", "This exception has no stack trace."),
     ),
+    before,
+    where,
+    mergedCard(group),
     persons.length > 0 &&
       card(
         heading("People affected", group.persons > persons.length && muted(`${persons.length} of ${group.persons}`)),
@@ -83,8 +100,13 @@ async function render(signal) {
 }
 
 /** @param {string} path @param {Row} group */
-function actions(path, { status }) {
-  const row = h("div", "row");
+function actions(path, group) {
+  const { status } = group;
+  const row = h(
+    "div",
+    "row",
+    button("Merge into…", () => mergeInto(group)),
+  );
   /** @param {string} label @param {string} status */
   const action = (label, status, attributes = {}) => {
     const failed = (/** @type {unknown} */ error) => row.parentElement?.after(errorBox(error));
@@ -104,17 +126,12 @@ function chart({ from, to, bucket_ms: step, trend }) {
   return chart.setData({ ...columns, label: "Occurrences over time", kind: "stacked", range }).element;
 }
 
-/** In one trace and service, spans count once, and only if no other event reports the exception. @param {Row} group */
-function panelOf({ type, fingerprint }) {
-  const sql = `SELECT date_bin($step, first) AS time, sum(n) AS occurrences
-FROM (SELECT min(timestamp) AS first, greatest(1, count(*) FILTER (WHERE event_type <> 'trace')) AS n
-  FROM events WHERE (error_stack IS NOT NULL OR error_type IS NOT NULL)
-    AND error_fingerprint = ${quote(fingerprint)} AND ${searchSql(param("q"))}
-  GROUP BY service_name, coalesce(trace_id, id))
-GROUP BY 1`;
-  const search = allOf(`error_fingerprint:${fingerprint}`, param("q"));
-  return { title: type ?? "Error", query: { sql, search }, display: "bars" };
-}
+/** @param {Row} group */
+const panelOf = ({ type, search }) => ({
+  title: type ?? "Error",
+  query: { measure: "exceptions", search: allOf(search, param("q")) },
+  display: "bars",
+});
 
 /** @param {Row} event */
 const links = ({ trace_id, session_id, timestamp }) => [

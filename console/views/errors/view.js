@@ -1,21 +1,30 @@
 /** @file Errors: exceptions in groups. */
 import { errorBox } from "../../lib/dom.js";
 import { count, plural, RED } from "../../lib/format.js";
+import { allOf } from "../../lib/search.js";
 import { rangeKey } from "../../lib/time.js";
 import { param } from "../../lib/url.js";
 import { searchBox, tabs } from "../../ui/controls.js";
+import { nothing } from "../../ui/nothing.js";
 import { empty, heading, muted, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
 import { trend } from "../../ui/trend.js";
+import { template } from "../logs/template.js";
 import { groupPage } from "./group.js";
 import { ago, load } from "./parts.js";
 import { title } from "./title.js";
 
 /** @import { Row } from "../../lib/api.js" */
 
-const FILTERS = { "": "Unresolved", regressed: "Returned", resolved: "Resolved", ignored: "Ignored" };
+const FILTERS = {
+  "": "Unresolved",
+  regressed: "Returned",
+  resolved: "Resolved",
+  ignored: "Ignored",
+  logged: "Only logged",
+};
 
 /** @type {import("../../main.js").View} */
 export default function errors(page, signal) {
@@ -23,23 +32,46 @@ export default function errors(page, signal) {
   const list = region("card errors");
   const search = searchBox(signal, "Search: service:orders KeyError");
   page.append(toolbar("Errors", search, tabs("status", FILTERS, signal), rangePicker(signal)), list);
-  return () => list.load([param("q"), param("status"), rangeKey()], (loading) => groups(list, loading));
+  const render = (/** @type {AbortSignal} */ loading) =>
+    param("status") === "logged" ? logged(loading) : groups(list, loading);
+  return () => list.load([param("q"), param("status"), rangeKey()], render);
+}
+
+/** Lines at the level error that have no exception, by their template. @param {AbortSignal} signal */
+async function logged(signal) {
+  const within = allOf("level:>=error -error_fingerprint:*", param("q"));
+  /** @type {{ patterns: Row[] }} */
+  const { patterns } = await load("logs/patterns", signal, { q: within });
+  if (patterns.length === 0)
+    return empty("No such lines match", "Errors that are logged without an exception appear here.");
+  return [
+    heading(`${plural(patterns.length, "error")} logged without an exception`),
+    table(patterns, [
+      { title: "Message", cell: (pattern) => template({ ...pattern, within }) },
+      { title: "Trend", cell: (pattern) => trend(pattern.trend, RED) },
+      { title: "Lines", numeric: true, sortBy: (pattern) => pattern.count, cell: (pattern) => count(pattern.count) },
+    ]),
+  ];
 }
 
 /** @param {HTMLElement} list @param {AbortSignal} signal */
 async function groups(list, signal) {
   const statuses = param("status") ? [param("status")] : ["open", "regressed"];
-  /** @param {{ groups: Row[], is_truncated: boolean }} found */
-  function render(found) {
-    const shown = found.groups.filter(({ status }) => statuses.includes(status));
-    if (shown.length === 0)
-      return [empty("No errors match", "Exceptions of spans, logs and browsers appear here. Try a longer time range.")];
+  const found = await load("errors", signal);
+  const none =
+    found.groups.length > 0
+      ? empty("No errors have this status", "The other tabs have some.")
+      : await nothing("errors", "true", signal);
+  /** @param {{ groups: Row[], is_truncated: boolean }} report */
+  function render({ groups, is_truncated }) {
+    const shown = groups.filter(({ status }) => statuses.includes(status));
+    if (shown.length === 0) return [none];
     const total = shown.reduce((sum, group) => sum + group.count, 0);
     const title = `${plural(shown.length, "error")}, ${plural(total, "occurrence")}`;
-    return [heading(title, found.is_truncated && muted("Rarer errors are left out")), groupTable(shown)];
+    return [heading(title, is_truncated && muted("Rarer errors are left out")), groupTable(shown)];
   }
   // Persons take longer, so they replace a first result without them.
-  list.replaceChildren(...render(await load("errors", signal)));
+  list.replaceChildren(...render(found));
   const first = [...list.children];
   return load("errors", signal, { persons: true }).then(render, (error) => [...first, errorBox(error)]);
 }

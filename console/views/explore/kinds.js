@@ -1,5 +1,5 @@
 /** @file The tabs of Explore. A URL without `show` has all events. */
-import { ACTIVITY_SQL, PRODUCT_SQL } from "../../lib/conditions.js";
+import { ACTIVITY_SQL } from "../../lib/conditions.js";
 import { allOf, searchSql } from "../../lib/search.js";
 import { param } from "../../lib/url.js";
 
@@ -11,9 +11,9 @@ export const KINDS = {
     search: "-event_type:metric -event_type:replay",
     note: "Without metric points and replay fragments",
   },
-  logs: { label: "Logs", where: "event_type = 'log'", search: "event_type:log" },
+  logs: { label: "Logs", where: "is_log", search: "is_log:true" },
   spans: { label: "Spans", where: "event_type = 'trace'", search: "event_type:trace" },
-  product: { label: "Product", where: PRODUCT_SQL, search: "event_type:(track OR page)" },
+  product: { label: "Product", where: "is_product_event", search: "is_product_event:true" },
   browser: { label: "Browser", where: "event_type IN ('snippet', 'vital')", search: "event_type:(snippet OR vital)" },
   database: { label: "Database", where: "event_type = 'cdc'", search: "event_type:cdc" },
   metrics: { label: "Metrics", where: "event_type = 'metric'", search: "event_type:metric" },

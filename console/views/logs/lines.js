@@ -14,7 +14,6 @@ import { LINES_MAX, lineTable } from "./table.js";
 
 const PAGE_LINES = 200;
 const AROUND_LINES = 100;
-export const IS_LOG = "(event_type = 'log' OR log_message IS NOT NULL)";
 /** The columns that identify the process that wrote a line. */
 const SOURCE = ["service_name", "service_instance", "host_name", "k8s_pod"];
 
@@ -41,12 +40,12 @@ function fill(list, lines, signal) {
 
 export const linesPanel = () => ({
   title: param("q") || "Logs",
-  query: { search: allOf("event_type:log OR log_message:*", param("q")) },
+  query: { search: allOf("is_log:true", param("q")) },
   display: "events",
 });
 
 /** The condition of the lines that match the search. */
-export const linesSql = () => `${IS_LOG} AND ${searchSql(param("q"))}`;
+export const linesSql = () => `is_log AND ${searchSql(param("q"))}`;
 
 /** @param {AbortSignal} signal @param {() => void} onArrival */
 export async function newest(signal, onArrival) {
@@ -58,7 +57,7 @@ export async function newest(signal, onArrival) {
     : undefined;
   const where = `${rangeSql(currentRange())} AND ${condition}`;
   const lines = await read(where, "DESC", PAGE_LINES, signal);
-  if (lines.length === 0 && !tail) return nothing("log lines", IS_LOG, signal);
+  if (lines.length === 0 && !tail) return nothing("log lines", "is_log", signal);
   fill(list, lines, signal);
   tail?.start();
   const older = button("Load older lines", () => loadOlder().catch((error) => older.replaceWith(errorBox(error))));
@@ -84,7 +83,7 @@ export async function around(signal) {
   const [event] = time ? await sql(`${columns} AND ${near(1)}`, signal) : [];
   if (!event) return empty("Line not found", "It may have been deleted, or belong to another tenant.");
   const source = SOURCE.filter((name) => event[name]).map((name) => `${name} = ${quote(event[name])}`);
-  const where = [IS_LOG, near(DAY), ...source].join(" AND ");
+  const where = ["is_log", near(DAY), ...source].join(" AND ");
   const [later, earlier] = await Promise.all([
     read(`${where} AND ${beyond(event, ">")}`, "ASC", AROUND_LINES, signal),
     read(`${where} AND ${beyond(event, "<")}`, "DESC", AROUND_LINES, signal),

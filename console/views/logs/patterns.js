@@ -8,7 +8,6 @@ import { nothing } from "../../ui/nothing.js";
 import { heading, levelLabel, muted, swatch } from "../../ui/parts.js";
 import { table } from "../../ui/table.js";
 import { trend } from "../../ui/trend.js";
-import { IS_LOG } from "./lines.js";
 import { template } from "./template.js";
 
 /** @import { Row } from "../../lib/api.js" */
@@ -18,7 +17,7 @@ export async function patterns(signal) {
   const query = new URLSearchParams({ q: param("q"), ...bounds(currentRange()) });
   /** @type {{ patterns: Row[], is_truncated: boolean }} */
   const { patterns, is_truncated } = await json(`logs/patterns?${query}`, { signal });
-  if (patterns.length === 0) return nothing("log lines", IS_LOG, signal);
+  if (patterns.length === 0) return nothing("log lines", "is_log", signal);
   const fresh = patterns.filter(({ is_new }) => is_new);
   const lines = patterns.reduce((sum, pattern) => sum + pattern.count, 0);
   const isFailure = (/** @type {Row} */ { level }) => level === "error" || level === "fatal";

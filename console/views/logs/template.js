@@ -3,13 +3,13 @@ import { h } from "../../lib/dom.js";
 import { link, param } from "../../lib/url.js";
 import { withoutColors } from "../../ui/ansi.js";
 
-/** @param {import("../../lib/api.js").Row} pattern */
-export function template({ template, search, example, is_new }) {
+/** @param {import("../../lib/api.js").Row} pattern `within` replaces the search in the URL */
+export function template({ template, search, example, is_new, within = param("q") }) {
   const parts = `${template}`.split("<*>").flatMap((text, at) => [at > 0 && h("var", {}, "*"), text]);
   const href = link("logs", {
     columns: param("columns"),
     wrap: param("wrap"),
-    q: param("q") ? `(${param("q")}) ${search}` : search,
+    q: within ? `(${within}) ${search}` : search,
   });
   const absent = "Absent in the preceding range of the same length";
   return h(

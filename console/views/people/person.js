@@ -1,6 +1,5 @@
 /** @file One person: traits, ids, sessions, and one timeline of what they did and what the backend did for them. */
 import { quote, sql } from "../../lib/api.js";
-import { ERROR_SQL, FAILURE_SQL, PRODUCT_SQL } from "../../lib/conditions.js";
 import { h } from "../../lib/dom.js";
 import { asText, flatten, refOf } from "../../lib/event.js";
 import { clock, count, dateTime, plural } from "../../lib/format.js";
@@ -21,7 +20,7 @@ const EVENTS_MAX = 2000;
 const TRACES_MAX = 200;
 const IDS_SHOWN_MAX = 20;
 /** @type {Record<string, string>} */
-const SELECTIONS = { "": `(${PRODUCT_SQL} OR ${FAILURE_SQL})`, errors: FAILURE_SQL, all: "true" };
+const SELECTIONS = { "": "(event_type IN ('track', 'page') OR is_error)", errors: "is_error", all: "true" };
 
 /** @type {import("../../main.js").View} */
 export default function personPage(page) {
@@ -150,9 +149,7 @@ async function loadEvents(own, signal) {
       to: parseTime(spans[0].timestamp) + 3_600_000,
     };
     const traces = [...new Set(spans.map((span) => quote(span.trace_id)))];
-    events.push(
-      ...(await select(`${rangeSql(range)} AND trace_id IN (${traces}) AND ${ERROR_SQL} AND person_id IS NULL`)),
-    );
+    events.push(...(await select(`${rangeSql(range)} AND trace_id IN (${traces}) AND is_error AND person_id IS NULL`)));
   }
   const distinct = new Map(events.map((event) => [refOf(event), event]));
   return { events: [...distinct.values()].sort((a, b) => parseTime(b.timestamp) - parseTime(a.timestamp)), isCut };

@@ -1,12 +1,11 @@
 /** @file People: a search by id, name or e-mail address; with an id, the page of one person. */
-import { quote, sql } from "../../lib/api.js";
-import { FAILURE_SQL, PRODUCT_SQL } from "../../lib/conditions.js";
+import { json } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
 import { count, dateTime, people } from "../../lib/format.js";
-import { EMAIL_SQL, namePersons } from "../../lib/persons.js";
-import { containsSql } from "../../lib/search.js";
-import { currentRange, parseTime, rangeKey, rangeSql } from "../../lib/time.js";
+import { namePersons } from "../../lib/persons.js";
+import { bounds, currentRange, parseTime, rangeKey } from "../../lib/time.js";
 import { param, submit, watch } from "../../lib/url.js";
+import { nothing } from "../../ui/nothing.js";
 import { empty, heading, muted, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
@@ -40,49 +39,31 @@ export default function peopleView(page, signal) {
   return () => content.load([param("who"), rangeKey()], (loading) => list(param("who"), loading));
 }
 
-/** Selects the events of the persons that a text finds, at any time. @param {string} who @param {AbortSignal} signal */
-async function matchingSql(who, signal) {
-  const found = await sql(
-    `SELECT person_id FROM events WHERE person_id IS NOT NULL AND (actor_id = ${quote(who)} OR anonymous_id = ${quote(who)}
-      OR ${containsSql("actor_name", who)} OR ${containsSql(EMAIL_SQL, who)}
-      OR event_name = 'identify' AND ${containsSql("actor_id", who)})
-    GROUP BY 1 ORDER BY person_id = ${quote(who)} DESC, max(timestamp) DESC LIMIT ${PEOPLE_MAX}`,
-    signal,
-  );
-  return found.length > 0 ? `person_id IN (${found.map((row) => quote(row.person_id))})` : "false";
-}
-
 /** @param {string} who @param {AbortSignal} signal */
 async function list(who, signal) {
-  const where = who ? await matchingSql(who, signal) : rangeSql(currentRange(DEFAULT_RANGE));
-  const rows = await sql(
-    `SELECT *, count(*) OVER () AS total FROM (
-      SELECT person_id, max(timestamp) AS seen, count(DISTINCT session_id) AS sessions,
-        count(*) FILTER (WHERE ${PRODUCT_SQL}) AS events, count(*) FILTER (WHERE ${FAILURE_SQL}) AS errors
-      FROM events WHERE ${where} AND person_id IS NOT NULL GROUP BY 1)
-    ORDER BY person_id = ${quote(who)} DESC, seen DESC LIMIT ${PEOPLE_MAX}`,
-    signal,
-  );
+  const query = new URLSearchParams({ who, ...bounds(currentRange(DEFAULT_RANGE)) });
+  /** @type {{ persons: import("../../lib/api.js").Row[], total: number }} */
+  const { persons: rows, total } = await json(`persons?${query}`, { signal });
   if (rows.length === 0)
     return who
       ? empty(
           "No person matches",
           "Names and e-mail addresses come from identify calls. An anonymous id must be complete.",
         )
-      : empty("No people in this time range", "An event belongs to a person if it has a user id or an anonymous id.");
+      : nothing("people", "actor_id IS NOT NULL OR anonymous_id IS NOT NULL", signal);
   const personOf = await namePersons(
     rows.map((row) => row.person_id),
     signal,
   );
-  const isCut = who ? rows.length === PEOPLE_MAX : rows[0].total > rows.length;
+  const isCut = who ? rows.length === PEOPLE_MAX : total > rows.length;
   return [
-    heading(people(rows[0].total), isCut && muted(`The most recent ${rows.length}`), who && muted("Of all time")),
+    heading(people(total), isCut && muted(`The most recent ${rows.length}`), who && muted("Of all time")),
     table(rows, [
       { title: "Person", cell: (row) => personLink(personOf(row.person_id)) },
       { title: "Id", cell: (row) => h("span", "mono muted", row.person_id) },
-      { title: "Last seen", cell: (row) => h("span", "mono muted", dateTime(parseTime(row.seen))) },
+      { title: "Last seen", cell: (row) => h("span", "mono muted", dateTime(parseTime(row.last_seen))) },
       { title: "Sessions", numeric: true, cell: (row) => count(row.sessions) },
-      { title: "Views and events", numeric: true, cell: (row) => count(row.events) },
+      { title: "Views and events", numeric: true, cell: (row) => count(row.product_events) },
       { title: "Errors", numeric: true, cell: (row) => h("span", row.errors > 0 ? "bad" : "muted", count(row.errors)) },
     ]),
   ];

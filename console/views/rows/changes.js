@@ -12,7 +12,6 @@ import { differences } from "../../ui/row-change.js";
 /** Larger values are left to the details of their event. */
 const VALUES_CHARS_MAX = 65_536;
 const IS_LARGE = `coalesce(length(db_before), 0) + coalesce(length(db_after), 0) > ${VALUES_CHARS_MAX}`;
-const IS_REQUEST = "event_type = 'trace' AND (span_kind IN ('server', 'consumer') OR parent_id IS NULL)";
 
 /** The newest changes of the table in the URL, newest first. @param {string} where @param {number} limit @param {AbortSignal} signal */
 export function loadChanges(where, limit, signal) {
@@ -59,7 +58,7 @@ export async function findAuthors(events, signal) {
   const times = events.map(({ timestamp }) => parseTime(timestamp));
   const only = (/** @type {string} */ name) => `CASE WHEN min(${name}) = max(${name}) THEN min(${name}) END AS ${name}`;
   const first = (/** @type {string} */ name) =>
-    `first_value(${name} ORDER BY timestamp, duration_ms DESC) FILTER (WHERE ${IS_REQUEST}) AS ${name}`;
+    `first_value(${name} ORDER BY timestamp, duration_ms DESC) FILTER (WHERE is_request) AS ${name}`;
   const statement =
     () => `SELECT trace_id, ${only("person_id")}, ${only("session_id")}, ${first("event_name")}, ${first("service_name")}
     FROM events WHERE trace_id IN (${ids}) AND ${rangeSql({ from: Math.min(...times) - DAY, to: Math.max(...times) + DAY })}

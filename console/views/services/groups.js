@@ -42,7 +42,7 @@ export function groupTable(groups, lastWeek, service) {
   });
   const name = (/** @type {Row} */ row) => {
     const { name: id, namespace, environment } = row;
-    if (service) return h("a", { href: link("trace", { q: search(row) }) }, id);
+    if (service) return h("a", { href: link("trace", { q: search(row), match: "span" }) }, id);
     return [
       h("a", { href: link("services", { id, namespace, environment }) }, swatch(id)),
       hasPlaces && h("span", "place muted", placeOf(row)),
@@ -52,11 +52,15 @@ export function groupTable(groups, lastWeek, service) {
     const q = search(row);
     const targets = service
       ? {
-          "Slowest trace": link("trace", { q, sort: "slowest", first: 1 }),
-          Outliers: link("compare", { q: `event_type:trace ${q}` }),
-          Failed: row.errors > 0 && link("trace", { q: `${q} (outcome:error OR http_status:>=500)` }),
+          "Slowest trace": link("trace", { q, match: "span", sort: "slowest", first: 1 }),
+          Outliers: link("compare", { q: `is_request:true ${q}` }),
+          Failed: row.errors > 0 && link("trace", { q: `${q} is_error:true`, match: "span" }),
         }
-      : { Traces: link("trace", { q }), Errors: link("errors", { q }), Logs: link("logs", { q }) };
+      : {
+          Traces: link("trace", { q: `is_request:true ${q}`, match: "span" }),
+          Errors: link("errors", { q }),
+          Logs: link("logs", { q }),
+        };
     return h(
       "span",
       "links",
@@ -66,6 +70,7 @@ export function groupTable(groups, lastWeek, service) {
   return table(groups, [
     { title: service ? "Operation" : "Service", cell: name, sortBy: (row) => row.name },
     { title: "Trend", cell: (row) => spark(row.trend) },
+    { title: "Requests", numeric: true, sortBy: (row) => row.requests, cell: (row) => compact(row.requests) },
     column("Requests / min", "per_minute", compact),
     column("Errors", "error_rate", percent),
     ...[50, 95, 99].map((p) => column(`p${p}`, `p${p}_ms`, duration)),

@@ -15,22 +15,27 @@ export async function serviceMap(services, query, signal) {
   /** @type {{ edges: Row[], edges_omitted: number, share: number }} */
   const { edges, edges_omitted, share } = await json(`services/map?${query}`, { signal });
   const byName = Map.groupBy(services, ({ name }) => name);
-  const databases = new Set(edges.filter(({ via }) => via === "database").map(({ to }) => to));
-  const connected = edges.flatMap(({ from, to, via }) => (via === "database" ? [from] : [from, to]));
+  const isOutside = (/** @type {Row} */ { via }) => via === "database" || via === "host";
+  const idOf = (/** @type {Row} */ edge) => `${isOutside(edge) ? edge.via : "service"}:${edge.to}`;
+  const connected = edges.flatMap((edge) => (isOutside(edge) ? [edge.from] : [edge.from, edge.to]));
   const nodes = [
     ...[...new Set([...byName.keys(), ...connected])].map((name) => serviceNode(name, byName.get(name) ?? [])),
-    ...[...databases].map((name) => ({
-      id: `database:${name}`,
+    ...[...Map.groupBy(edges.filter(isOutside), idOf)].map(([id, [{ to: name, via }]]) => ({
+      id,
       name,
       color: GREY,
-      href: link("trace", { q: term("db_system", name), sort: "slowest" }),
+      href: link("trace", {
+        q: via === "host" ? hostSearch(name) : term("db_system", name),
+        match: "span",
+        sort: "slowest",
+      }),
       failing: false,
-      detail: "database",
+      detail: via === "host" ? "outside host" : via,
     })),
   ];
   const arrows = edges.map(({ from, to, via, calls, errors }) => ({
     from: `service:${from}`,
-    to: `${via === "database" ? via : "service"}:${to}`,
+    to: idOf({ via, to }),
     weight: calls,
     failing: errors / calls >= FAILING_RATE,
     label: `${from} → ${to}: ${plural(calls, via === "message" ? via : "call")}, ${plural(errors, "error")}`,
@@ -44,6 +49,10 @@ export async function serviceMap(services, query, signal) {
     flow("Service map", nodes, arrows),
   ];
 }
+
+/** @param {string} name a host, perhaps with a port */
+const hostSearch = (name) =>
+  `kind:client (${term("http_host", name.replace(/:\d+$/, ""))} OR http_url:*//${name.replace(/[^\w.:-]/g, "*")}*)`;
 
 /** @param {string} name @param {Row[]} rows one for each namespace and environment */
 function serviceNode(name, rows) {

@@ -2,18 +2,19 @@
 import { TimeChart } from "../../charts/time/chart.js";
 import { columnsOf } from "../../charts/time/columns.js";
 import { json } from "../../lib/api.js";
+import { term } from "../../lib/conditions.js";
 import { h } from "../../lib/dom.js";
 import { BLUE, compact, duration, GREY, RED } from "../../lib/format.js";
 import { bounds, currentRange, DAY, parseTime, rangeKey, setRange } from "../../lib/time.js";
 import { ratio } from "../../lib/units.js";
 import { link, param, setParams } from "../../lib/url.js";
 import { keepActions } from "../../ui/keep.js";
-import { card, empty, heading, linkButton, muted, select, toolbar } from "../../ui/parts.js";
+import { nothing } from "../../ui/nothing.js";
+import { card, heading, linkButton, muted, select, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { groupTable, serviceSearch } from "./groups.js";
 import { serviceMap } from "./map.js";
-import { requestPanel } from "./panels.js";
 
 /** @import { Row } from "../../lib/api.js" */
 /** @import { Range } from "../../lib/time.js" */
@@ -54,8 +55,7 @@ export default function services(page, signal) {
       const processes = region("runtime");
       const scope = { service, namespace: param("namespace"), environment: param("environment"), range, cursor };
       processes.load([], async (signal) => service && (await import("./runtime.js")).runtime(scope, signal));
-      const hint = "A request is a server span, a consumer span or the root of a trace.";
-      if (now.groups.length === 0) return [card(empty("No requests in this time range", hint)), processes];
+      if (now.groups.length === 0) return [card(await nothing("requests", "is_request", loading)), processes];
       const map = region("card");
       map.load([], async (mapping) => !service && serviceMap(now.groups, queryOf(range), mapping));
       const title = `${now.groups_omitted > 0 ? `The busiest ${now.groups.length}` : "Requests"} by ${service ? "operation" : "service"}`;
@@ -93,14 +93,23 @@ function offerEnvironments(picker, groups) {
   picker.hidden = known.size === 0;
 }
 
+/** For the service, namespace and environment in the URL. @param {string} label @param {string} measure */
+function requestPanel(label, measure) {
+  const scope = { service_name: param("id"), service_namespace: param("namespace"), resource_ns: param("environment") };
+  const search = Object.entries(scope)
+    .flatMap(([field, value]) => (value ? term(field, value) : []))
+    .join(" ");
+  return { title: [param("id"), label].filter(Boolean).join(": "), query: { measure, search }, display: "lines" };
+}
+
 /** @param {Report} now @param {Report} before @param {Range} range @param {Set<TimeChart>} cursor */
 function trends(now, before, range, cursor) {
   const step = now.step_ms;
   return [
-    { label: "Requests per minute", key: "per_minute", color: BLUE, format: compact },
-    { label: "Error rate", key: "error_rate", color: RED, format: ratio },
-    { label: "Latency, p95", key: "p95_ms", color: BLUE, format: duration },
-  ].map(({ label, key, color, format }) => {
+    { label: "Requests per minute", key: "per_minute", measure: "request_rate", color: BLUE, format: compact },
+    { label: "Error rate", key: "error_rate", measure: "error_rate", color: RED, format: ratio },
+    { label: "Latency, p95", key: "p95_ms", measure: "latency_p95", color: BLUE, format: duration },
+  ].map(({ label, key, measure, color, format }) => {
     /** @param {Report} report @param {number} shift */
     const points = (report, shift) =>
       new Map(
@@ -120,7 +129,7 @@ function trends(now, before, range, cursor) {
     ];
     const chart = new TimeChart({ height: 115, cursor, onZoom: setRange });
     chart.setData({ ...columnsOf(series, step), label, range, format });
-    const actions = keepActions(() => requestPanel(label, key), { asIcons: true });
+    const actions = keepActions(() => requestPanel(label, measure), { asIcons: true });
     return card(heading(label, actions), chart.element, series.length > 1 && h("div", "pad", chart.legend.element));
   });
 }

@@ -1,13 +1,12 @@
-/** @file The most recently active sessions that have an event that matches a search. */
-import { sql } from "../../lib/api.js";
+/** @file The most recently active sessions that match a search. Each term may be met by another event. */
+import { json } from "../../lib/api.js";
 import { plural } from "../../lib/format.js";
 import { namePersons } from "../../lib/persons.js";
-import { searchSql } from "../../lib/search.js";
-import { summarizeSessions } from "../../lib/sessions.js";
-import { currentRange, rangeKey, rangeSql } from "../../lib/time.js";
+import { bounds, currentRange, rangeKey } from "../../lib/time.js";
 import { param } from "../../lib/url.js";
 import { searchBox } from "../../ui/controls.js";
-import { empty, heading, toolbar } from "../../ui/parts.js";
+import { nothing } from "../../ui/nothing.js";
+import { heading, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { sessionTable } from "../../ui/visits.js";
@@ -18,24 +17,19 @@ export default function recentSessions(page, signal) {
   page.append(
     toolbar(
       "Sessions",
-      searchBox(signal, "Sessions with an event like: outcome:error", "1h", { computed: true }),
+      searchBox(signal, 'Sessions with: event_name:"Signed Up" is_error:true', "1h", { computed: true }),
       rangePicker(signal),
     ),
     content,
   );
   return () =>
     content.load([param("q"), rangeKey()], async (loading) => {
-      const found = await sql(
-        `SELECT session_id, max(timestamp) AS active FROM events
-          WHERE session_id IS NOT NULL AND ${rangeSql(currentRange())} AND ${searchSql(param("q"))}
-          GROUP BY 1 ORDER BY active DESC LIMIT 100`,
-        loading,
-      );
-      const sessions = await summarizeSessions(
-        found.map((row) => row.session_id),
-        loading,
-      );
-      if (sessions.length === 0) return empty("No sessions match", "Change the search or choose a longer time range.");
+      /** @type {import("../../lib/api.js").Row[]} */
+      const sessions = await json("search/sessions", {
+        body: { q: param("q"), ...bounds(currentRange()) },
+        signal: loading,
+      });
+      if (sessions.length === 0) return nothing("sessions", "session_id IS NOT NULL", loading);
       const personOf = await namePersons(
         sessions.map((row) => row.person_id),
         loading,

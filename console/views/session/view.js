@@ -1,7 +1,7 @@
 /** @file One session: its replay next to all of its events; without an id, the list of recent sessions. */
 import { quote, request } from "../../lib/api.js";
 import { errorBox, h } from "../../lib/dom.js";
-import { isFailure, refOf } from "../../lib/event.js";
+import { isError, refOf } from "../../lib/event.js";
 import { clock, count, dateTime, plural } from "../../lib/format.js";
 import { lookup } from "../../lib/lookup.js";
 import { namePersons } from "../../lib/persons.js";
@@ -99,23 +99,16 @@ const cannotPlay = (reason) => empty("This replay cannot be played", reason);
 /** Clicks and the lines of rrweb's console plugin are part of the recording, and have no details. @param {Row} event */
 const isStored = (event) => event._seq !== undefined;
 
-/** @param {Row} event @param {number} start */
-function rowOf(event, start) {
-  const row = timelineRow(event, clock(event.time - start));
-  if (event.event_type === "snippet") row.querySelector(".type .badge")?.replaceChildren("browser");
-  return row;
-}
-
 /** @param {Row[]} events by time @param {Replay} replay @param {AbortSignal} signal */
 function timeline(events, { player, hasTabs }, signal) {
   const start = player?.recording.start ?? events[0]?.time;
-  const errors = events.filter(isFailure);
+  const errors = events.filter(isError);
   const userEvents = events.filter(({ event_type }) => ["track", "page", "click"].includes(event_type));
   const actions = h("footer", "row");
   /** @type {VirtualList<Row>} */
   const list = new VirtualList({
     label: "Timeline",
-    render: (event) => rowOf(event, start),
+    render: (event) => timelineRow(event, clock(event.time - start)),
     open(event) {
       setParams(
         { at: Math.ceil(event.time), event: param("event") && isStored(event) ? refOf(event) : "" },
@@ -165,8 +158,8 @@ function timeline(events, { player, hasTabs }, signal) {
   });
   player?.mark(
     events
-      .filter((event) => isFailure(event) || event.event_type === "track")
-      .map((event) => ({ time: event.time, isError: isFailure(event) })),
+      .filter((event) => isError(event) || event.event_type === "track")
+      .map((event) => ({ time: event.time, isError: isError(event) })),
   );
   player?.addEventListener("timeupdate", () => followTo(player.time));
   player?.addEventListener("seeked", () => setParams({ at: Math.ceil(player.time) }, { replace: true }));

@@ -29,7 +29,7 @@ WHERE event_type = 'trace' AND timestamp > now() - INTERVAL '1 hour'
 GROUP BY 1, 2
 ORDER BY 1, 2`,
   "Latest errors":
-    "SELECT timestamp, service_name, error_message, trace_id\nFROM events\nWHERE outcome = 'error'\nORDER BY timestamp DESC LIMIT 100",
+    "SELECT timestamp, service_name, error_message, trace_id\nFROM events\nWHERE is_error\nORDER BY timestamp DESC LIMIT 100",
   "All columns": "DESCRIBE events",
 };
 

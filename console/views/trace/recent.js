@@ -1,11 +1,12 @@
-/** @file The newest or slowest traces that have a matching span, one row each. */
+/** @file The newest or slowest traces that match a search, one row each. */
 import { json } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
 import { count, duration, timestamp } from "../../lib/format.js";
 import { bounds, currentRange, parseTime, rangeKey } from "../../lib/time.js";
 import { link, navigate, param } from "../../lib/url.js";
 import { searchBox, tabs } from "../../ui/controls.js";
-import { empty, heading, muted, swatch, toolbar } from "../../ui/parts.js";
+import { nothing } from "../../ui/nothing.js";
+import { heading, muted, swatch, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
@@ -18,20 +19,26 @@ export default function recentTraces(page, signal) {
   page.append(
     toolbar(
       "Traces",
-      searchBox(signal, "Search spans, or paste a trace id"),
+      searchBox(signal, "Search: actor_id:u1 is_error:true, or paste a trace id"),
+      tabs("match", { "": "Whole trace", span: "One span" }, signal),
       tabs("sort", { "": "Newest", slowest: "Slowest" }, signal),
       rangePicker(signal),
     ),
     content,
   );
   return () =>
-    content.load([param("q"), param("sort"), rangeKey()], async (loading) => {
+    content.load([param("q"), param("sort"), param("match"), rangeKey()], async (loading) => {
       const sort = param("sort") ? "slowest" : "newest";
-      const query = new URLSearchParams({ q: param("q"), sort, ...bounds(currentRange()) });
+      const query = new URLSearchParams({
+        q: param("q"),
+        sort,
+        whole: `${!param("match")}`,
+        ...bounds(currentRange()),
+      });
       if (param("first")) query.set("limit", "1");
       /** @type {Row[]} */
       const traces = await json(`search/traces?${query}`, { signal: loading });
-      if (traces.length === 0) return empty("No traces match", "Change the search or choose a longer time range.");
+      if (traces.length === 0) return nothing("traces", "event_type = 'trace'", loading);
       if (param("first")) navigate(link("trace", { id: traces[0].trace_id, critical: 1 }), { replace: true });
       const byMatch = "match_ms" in traces[0];
       return [

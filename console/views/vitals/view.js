@@ -6,27 +6,26 @@ import { term } from "../../lib/conditions.js";
 import { h } from "../../lib/dom.js";
 import { BLUE, count, percent, plural, RED } from "../../lib/format.js";
 import { toggle } from "../../lib/search.js";
-import { bucketSql, currentRange, rangeKey, setRange, stepOf } from "../../lib/time.js";
+import { currentRange, rangeKey, setRange, stepOf } from "../../lib/time.js";
 import { link, linkWith, param, setParams, watch } from "../../lib/url.js";
 import { searchBox } from "../../ui/controls.js";
 import { keepActions } from "../../ui/keep.js";
-import { button, card, empty, heading, linkButton, muted, toolbar } from "../../ui/parts.js";
+import { nothing } from "../../ui/nothing.js";
+import { button, card, heading, linkButton, muted, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
-import { format, METRICS, measure, panelOf, RATINGS, rate } from "./measures.js";
+import { format, measure, panelOf, RATINGS, rate, TITLES } from "./measures.js";
 
-/** @import { Measure } from "./measures.js" */
-/** @typedef {Awaited<ReturnType<typeof measure>>} Groups */
+/** @import { Measure, Report } from "./measures.js" */
 
-const ROWS_MAX = 200;
-const NAMES = Object.keys(METRICS);
+const NAMES = Object.keys(TITLES);
 const GREEN = "#35b87a";
 
 /** @type {import("../../main.js").View} */
 export default function vitals(page, signal) {
   const content = region("stack vitals");
-  const search = searchBox(signal, "Search: http_path:/product/* device_type:mobile", "1h", { computed: true });
+  const search = searchBox(signal, "Search: route:/product/* device_type:mobile", "1h", { computed: true });
   page.append(toolbar("Web vitals", search, rangePicker(signal)), content);
   return () => content.load([param("q"), rangeKey()], render);
 }
@@ -35,25 +34,20 @@ export default function vitals(page, signal) {
 async function render(signal) {
   const range = currentRange();
   const step = stepOf(range, 60);
-  const [all, times, pages, devices] = await Promise.all(
-    ["1", bucketSql(step), "http_path", "device_type"].map((key) =>
-      measure(key, { range, query: param("q"), limit: ROWS_MAX }, signal),
-    ),
-  );
-  if (all.groups.length === 0)
-    return card(
-      empty("No web vitals match", "Pages report them with the script from Add data. Try a longer time range."),
-    );
+  /** @type {Record<string, string>[]} */
+  const splits = [{}, { step_ms: `${step}` }, { by: "http_route" }, { by: "device_type" }];
+  const [all, times, pages, devices] = await Promise.all(splits.map((split) => measure(split, range, signal)));
+  if (all.groups.length === 0) return card(await nothing("web vitals", "event_type = 'vital'", signal));
   const trend = card();
   watch(["metric"], signal, () => trend.replaceChildren(...chart(times, range, step)));
   return [
     h(
       "div",
       "metrics",
-      NAMES.map((name) => tile(name, find(all.groups[0][1], name), signal)),
+      NAMES.map((name) => tile(name, find(all.groups[0].figures, name), signal)),
     ),
     trend,
-    breakdown("Page", "http_path", pages),
+    breakdown("Page", "http_route", pages),
     breakdown("Device", "device_type", devices),
   ];
 }
@@ -67,7 +61,7 @@ const chosen = () => NAMES.find((name) => name === param("metric")) ?? NAMES[0];
 function tile(name, found, signal) {
   const element = button(
     [
-      h("span", "clip", h("b", {}, name), " ", muted(METRICS[name].title)),
+      h("span", "clip", h("b", {}, name), " ", muted(TITLES[name])),
       h("strong", {}, found ? format(name, found.p75) : "–"),
       found && h("span", `rated ${rate(found)}`, RATINGS[rate(found)]),
       ...(found ? shares(found) : [muted("No samples")]),
@@ -87,11 +81,13 @@ function shares({ samples, good, poor }) {
   return [h("span", "shares", parts), muted(`${percent(good / samples)} of ${count(samples)} are good`)];
 }
 
-/** @param {Groups} times @param {import("../../lib/time.js").Range} range @param {number} step */
-function chart({ groups }, range, step) {
+/** @param {Report} times @param {import("../../lib/time.js").Range} range @param {number} step */
+function chart({ groups, metrics }, range, step) {
   const name = chosen();
-  const { title, good, poor } = METRICS[name];
-  const found = groups.flatMap(([, measures]) => find(measures, name) ?? []);
+  const [{ good, poor }] = metrics.filter((metric) => metric.name === name);
+  const found = groups.flatMap(({ at_ms, figures }) =>
+    figures.filter((one) => one.name === name).map(({ p75 }) => ({ key: at_ms, p75 })),
+  );
   const first = Math.floor(range.from / step) * step;
   const times = Array.from({ length: Math.ceil((range.to - first) / step) }, (_, at) => first + at * step);
   const level = (/** @type {number} */ value) => new Map(times.map((time) => [time, value]));
@@ -110,7 +106,7 @@ function chart({ groups }, range, step) {
   });
   return [
     heading(
-      `${title}, 75th percentile`,
+      `${TITLES[name]}, 75th percentile`,
       legend.element,
       keepActions(() => panelOf(name, param("q"))),
     ),
@@ -118,16 +114,16 @@ function chart({ groups }, range, step) {
   ];
 }
 
-/** @param {string} title @param {string} field @param {Groups} found */
-function breakdown(title, field, { groups, isCut }) {
-  const rows = groups.map(([key, measures]) => ({ key, measures }));
+/** @param {string} title @param {string} field @param {Report} found */
+function breakdown(title, field, { groups, is_truncated }) {
+  const rows = groups.map(({ value, figures }) => ({ key: value ?? undefined, measures: figures }));
   /** @param {string | undefined} key */
   const vitalsOf = (key) =>
     `event_type:vital ${key === undefined ? `-${field}:*` : term(field, key)}${param("q") && ` (${param("q")})`}`;
   return card(
     heading(
       `By ${title.toLowerCase()}`,
-      muted(isCut ? `The ${ROWS_MAX} with the most samples` : "75th percentile and samples"),
+      muted(is_truncated ? `The ${groups.length} with the most samples` : "75th percentile and samples"),
     ),
     table(
       rows,
@@ -149,7 +145,7 @@ function breakdown(title, field, { groups, isCut }) {
         {
           title: "Open",
           cell: ({ key }) => [
-            linkButton("Sessions", link("session", { q: vitalsOf(key) })),
+            linkButton("Sessions", link("session", { q: `(${vitalsOf(key)})` })),
             " ",
             linkButton("Events", link("explore", { q: vitalsOf(key) })),
           ],
