@@ -191,7 +191,8 @@ test("the rule of a chart of requests has one value for its whole window", async
   await server.json("/v1/traces", { resourceSpans });
   await visit(page, server, "services", { id: "web" });
   await press(page, "Alert on this");
-  await fill({ Group: "requests", "Interval of the group": "1s", Window: "1h", Above: "0.04" });
+  await fill({ Group: "requests", "Interval of the group": "1s", Window: "1h", Threshold: "0.04" });
+  await field("For").selectOption("");
   await save();
   assert.match(await row("active", "web: Requests per minute").innerText(), /Value 0.05,/);
 });

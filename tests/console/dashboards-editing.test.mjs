@@ -184,7 +184,7 @@ test("ready-made dashboards appear with their data, and are saved under their na
   await server.cli("demo", "--shop", "--visitors", "10");
   await remoteWrite(server, [[{ __name__: "watershed_disk_free_bytes", instance: "a" }, () => 1e9]]);
   for (const [title, drawn] of Object.entries({
-    Services: "Requests per second",
+    Services: "Requests per minute",
     "Runtime and hosts": "Threads and goroutines",
     "Web vitals": "Largest contentful paint",
     Watershed: "Free disk space",

@@ -85,8 +85,8 @@ test("which exceptions are new, and how often do they occur?", async () => {
 
 test("what is the request rate?", async () => {
   await job();
-  assert.equal(await page.locator(".services th").nth(2).innerText(), "Requests / min");
-  assert.equal(await row("web").locator("td").nth(2).innerText(), "2");
+  assert.equal(await page.locator(".services th").nth(3).innerText(), "Requests / min");
+  assert.equal(await row("web").locator("td").nth(3).innerText(), "2");
 });
 
 test("what was logged around this line?", async () => {

@@ -12,7 +12,6 @@ import { lanesOf } from "../../console/lib/trace.js";
 import { unitFormat, unitOf } from "../../console/lib/units.js";
 import { readRecording } from "../../console/replay/recording.js";
 import { quantityOf } from "../../console/ui/table.js";
-import { rank } from "../../console/views/compare/rank.js";
 import { metricsOf } from "../../console/views/metrics/catalog.js";
 import { filterText, parseFilter, queriesOf, stepFor } from "../../console/views/metrics/promql.js";
 import { seeded } from "./support/data.mjs";
@@ -68,18 +67,6 @@ test("the lanes of a flame graph hold every span without overlap", () => {
     assert.equal(lanes.flat().length, spans.length);
     for (const lane of lanes) assert(lane.slice(1).every((one, index) => lane[index].end <= one.start));
   }
-});
-
-test("ranking finds a shifted number and ignores unique ids", () => {
-  const random = seeded(3);
-  const events = (/** @type {number} */ shift) =>
-    Array.from({ length: 500 }, () => ({
-      span_id: `${random(1e9)}`,
-      os_name: `${random(3)}`,
-      attributes: `{"items":${shift + random(1e6)}}`,
-    }));
-  const [first, second] = rank(events(1e6), events(0));
-  assert(first.field === "attributes.items" && first.score > 0.8 && second.score < 0.05);
 });
 
 test("tables read every number back that the console formats", () => {

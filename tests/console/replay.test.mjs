@@ -88,8 +88,11 @@ const lines = async () =>
 
 test("custom elements are defined, also in shadow roots and for adopted sheets", async () => {
   const hide = ":not(:defined) { visibility: hidden }";
-  const end = await store("custom", `<style>${hide}</style><x-card></x-card><font-face>reserved</font-face>`, () =>
-    other.evaluate(`{
+  const end = await store(
+    "custom",
+    `<style>${hide}</style><x-card></x-card><color-profile>reserved</color-profile>`,
+    () =>
+      other.evaluate(`{
       for (const name of ["x-card", "x-price"]) customElements.define(name, class extends HTMLElement {});
       const card = document.body.appendChild(document.createElement("x-card")), sheet = new CSSStyleSheet();
       card.attachShadow({ mode: "open" }).innerHTML = "<x-price>7.50</x-price>";

@@ -42,6 +42,16 @@ async function save(name) {
 const end = { from: new Date(Date.parse(range.to) - 120_000).toISOString() };
 await open("services");
 await save("services");
+await open("alerts", {
+  since: "1h",
+  panel: JSON.stringify({
+    title: "Orders fail",
+    query: { measure: "error_rate", search: "service:orders" },
+    thresholds: ["5%"],
+  }),
+});
+await page.getByLabel("For", { exact: true }).selectOption("");
+await save("alert");
 await open("metrics", { id: "http_server_duration_milliseconds" });
 await save("metrics");
 await open("vitals", await rangeOf("vital"));

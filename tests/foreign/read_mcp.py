@@ -26,6 +26,7 @@ CALLS = {
     "search": ALWAYS | {"query": "properties.plan:pro"},
     "trace": {"trace_id": "t"},
     "session": {"session_id": "s"},
+    "services": {},
     "errors": {},
     "patterns": {},
     "compare": ALWAYS | {"selection": "properties.plan:pro"},
@@ -33,7 +34,8 @@ CALLS = {
     "promql": {"expression": "vector(1)"},
     "wait_for": {"timeout_seconds": 30},
 }
-RECENT = {"event_name": "a", "actor_id": "u", "trace_id": "t", "session_id": "s", "error_type": "E", "error_message": "m", "log_message": "m"}
+RECENT = {"event_name": "a", "service_name": "web", "actor_id": "u", "trace_id": "t", "session_id": "s"}
+RECENT |= {"error_type": "E", "error_message": "m", "log_message": "m"}
 
 
 def post(path: str, body: Any) -> Any:
@@ -55,7 +57,7 @@ async def call_all_tools(client: Client) -> str:
     assert [tool.name for tool in tools] == list(CALLS)
     _, notes = await call(client, "wait_for", {})
     CALLS["wait_for"]["position"] = notes.split("position: ")[1].split()[0]
-    post("/v1/native", [RECENT | {"event_type": kind} for kind in ["track", "log"]])
+    post("/v1/native", [RECENT | {"event_type": kind} for kind in ["track", "log", "trace"]])
     for tool in tools:
         assert tool.description and tool.annotations.read_only_hint and not tool.annotations.destructive_hint, tool
         validator = jsonschema.Draft202012Validator(tool.input_schema)

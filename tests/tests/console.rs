@@ -30,6 +30,11 @@ fn dashboards() {
 }
 
 #[test]
+fn figures() {
+    run("figures");
+}
+
+#[test]
 fn hostile() {
     run("hostile");
 }
@@ -100,6 +105,11 @@ mod long {
     #[test]
     fn design() {
         run("design");
+    }
+
+    #[test]
+    fn desk() {
+        run("desk");
     }
 
     #[test]

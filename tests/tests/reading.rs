@@ -3,6 +3,7 @@
 mod analytics;
 mod dashboards;
 mod dashboards_access;
+mod error_statuses;
 mod flight;
 mod jaeger;
 mod keyed;

@@ -83,7 +83,7 @@ export async function tour(page, server, stop) {
   await click(page.locator("main").getByRole("link", { name: "Product" }));
   await stop("dashboard-product");
   await visit(page, server, "dashboards", { name: "services" });
-  await page.getByLabel("Actions of Durations of all spans").click();
+  await page.getByLabel("Actions of Durations of requests").click();
   await stop("dashboard");
   await press(page, "Settings of the dashboard");
   await page.getByRole("dialog").waitFor();

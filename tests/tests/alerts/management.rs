@@ -26,7 +26,10 @@ const MISTAKES: [(&str, &str); 16] = [
     ("expr: up, for: soon", "line 7"),
     ("expr: 'up{'", "rule 1 (Bad): expr:"),
     ("expr: 'up[5m]'", "expr: must be an instant vector"),
-    ("for: 5m", "needs expr, sql, search, errors or panel"),
+    (
+        "for: 5m",
+        "needs expr, sql, search, measure, errors or panel",
+    ),
     ("expr: up, sql: SELECT 1", "has both sql and promql"),
     ("expr: up, record: up2", "either alert or record"),
     ("expr: up, by: service", "by: splits a search"),

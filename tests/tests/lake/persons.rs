@@ -113,6 +113,78 @@ async fn deleting_a_person_follows_the_links_and_spares_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn deleting_a_person_says_what_stays_and_can_include_their_traces() {
+    let node = People::start(&[]);
+    let row = |id: &str, trace: &str, more: Value| {
+        let mut row = json!({"id": id, "event_type": "trace", "event_name": "op", "trace_id": trace.repeat(32)});
+        (row.as_object_mut().unwrap()).extend(more.as_object().unwrap().clone());
+        row
+    };
+    let archived_rows = json!([
+        row(
+            "request",
+            "a",
+            json!({"actor_id": "u1", "session_id": "s1"})
+        ),
+        row(
+            "prompt",
+            "a",
+            json!({"attributes": {"gen_ai.input.messages": "my secret"}})
+        ),
+        row("kept: user", "a", json!({"actor_id": "u0"})),
+        row("kept: visitor", "a", json!({"anonymous_id": "a9"})),
+        row("kept: trace", "c", json!({})),
+    ]);
+    let hot_rows = json!([
+        row("before sign-in", "b", json!({"session_id": "s1"})),
+        row(
+            "line",
+            "b",
+            json!({"event_type": "log", "error_type": "E", "error_message": "my secret"})
+        ),
+    ]);
+    let (client, other) = (node.client("default").await, node.client("other").await);
+    for tenant in ["default", "other"] {
+        post(&node.server, tenant, "native", &archived_rows);
+    }
+    archived(&client).await;
+    post(&node.server, "default", "native", &hot_rows);
+    post(
+        &node.server,
+        "default",
+        "alias",
+        &json!({"previousId": "u0", "userId": "u1"}),
+    );
+
+    let delete = |more: &[&str]| {
+        let (out, output) =
+            (node.server).cli(&[&["lake", "delete", "--tenant", "default"], more].concat());
+        out + &String::from_utf8_lossy(&output.stderr)
+    };
+    let counted = delete(&["--person", "u1", "--dry-run"]);
+    for part in [
+        "2 rows would be",
+        "3 rows of their traces name no person and stay",
+        "delete them too: u0",
+    ] {
+        assert!(counted.contains(part), "{counted}");
+    }
+    let counted = delete(&["--person", "u1", "--traces", "--dry-run"]);
+    assert!(
+        counted.contains("5 rows would be") && !counted.contains("their traces"),
+        "{counted}"
+    );
+    assert!(delete(&["--traces"]).contains("--traces needs --person"));
+    let errors = || curl::get(&format!("{}/v1/errors", node.server.http)).body;
+    assert!(errors().contains("my secret"));
+    assert!(delete(&["--person", "u1", "--traces"]).contains("delete them too: u0"));
+    let left = texts(&client, "SELECT id FROM events ORDER BY id").await;
+    assert_eq!(left, ["kept: trace", "kept: user", "kept: visitor"]);
+    assert!(!errors().contains("my secret"));
+    assert_eq!(number(&other, "SELECT count(*) FROM events").await, 5);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn links_are_in_the_lake_and_in_backups() {
     let node = People::start(&[]);
     send_example(&node.server, "default");

@@ -17,7 +17,8 @@ pub(crate) fn calls() -> impl Iterator<Item = (&'static str, Value)> {
         ("search", json!({ "query": WANTED })),
         ("errors", json!({})),
         ("patterns", json!({})),
-        ("compare", json!({ "selection": WANTED })),
+        ("services", json!({})),
+        ("compare", json!({ "selection": "View" })),
         ("funnel", json!({ "steps": steps, "by": "service_version" })),
         (
             "funnel",

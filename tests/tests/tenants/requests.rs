@@ -106,10 +106,7 @@ pub(crate) fn known() -> Vec<Request> {
         "EXPLAIN ANALYZE SELECT id FROM events WHERE http_status >= 7070".to_owned(),
     ];
     let dictionary = "SELECT arrow_cast(event_name, 'Dictionary(Int32, Utf8)') AS x FROM events";
-    let range = "from=2025-03-01T01:00:00Z&to=2025-03-04T00:00:00Z";
     let others = [
-        Request::Get(format!("/v1/errors?{range}&persons=true")),
-        Request::Get(format!("/v1/logs/patterns?{range}")),
         Request::Arrow(dictionary.to_owned()),
         Request::Flight(dictionary.to_owned()),
         Request::Postgres(dictionary.to_owned()),
@@ -125,6 +122,14 @@ pub(crate) fn known() -> Vec<Request> {
         ("lines", json!({ "search": "", "by": "service_version" })),
         ("number", json!({ "search": "http_status:>15" })),
         ("events", json!({ "search": "http_path:* OR actor_id:u3" })),
+        (
+            "lines",
+            json!({ "measure": "latency_p95", "by": "service" }),
+        ),
+        (
+            "table",
+            json!({ "measure": "exceptions", "by": "event_name" }),
+        ),
         ("table", json!({ "sql": statements[0] })),
         ("bars", json!({ "sql": statements[4] })),
         ("bars", json!({ "count": { "by": "event_name" } })),
@@ -140,6 +145,7 @@ pub(crate) fn known() -> Vec<Request> {
     let rules = json!([
         { "alert": "A", "search": "", "by": "service_version", "window": "6h" },
         { "alert": "B", "sql": "SELECT max(actor_id) AS last FROM events", "window": "1d" },
+        { "alert": "M", "measure": "requests", "by": "service", "window": "6h", "above": 0 },
         { "alert": "C", "expr": "count_over_time(View[6h])" },
     ]);
     let of_rules = Request::Post(
@@ -167,6 +173,7 @@ pub(crate) fn known() -> Vec<Request> {
         .chain(of_metrics)
         .chain(of_panels)
         .chain([of_rules])
+        .chain(of_reports())
         .chain(of_jaeger())
         .chain(crate::tenants::mcp::calls().map(|(tool, arguments)| Request::Mcp(tool, arguments)))
         .chain(of_shared_indexes_and_catalogs())
@@ -188,6 +195,25 @@ fn of_shared_indexes_and_catalogs() -> [Request; 11] {
         Request::ForeignTable("events_apart"),
         Request::GrpcObjects("stage 0"),
         Request::GrpcObjects("only theirs 0"),
+    ]
+}
+
+fn of_reports() -> Vec<Request> {
+    let range = "from=2025-03-01T01:00:00Z&to=2025-03-04T00:00:00Z";
+    vec![
+        Request::Get(format!("/v1/errors?{range}&persons=true")),
+        Request::Get(format!("/v1/logs/patterns?{range}")),
+        Request::Get(format!("/v1/errors?{range}&q=person_id:u0")),
+        Request::Get(format!(
+            "/v1/search/traces?{range}&whole=true&q=actor_id:*+-is_error:true"
+        )),
+        Request::Get(format!("/v1/web-vitals?{range}&by=http_route")),
+        Request::Get(format!("/v1/persons?{range}")),
+        Request::Get("/v1/persons?who=u".to_owned()),
+        Request::Post(
+            "/v1/search/sessions",
+            json!({ "q": "actor_id:* http_path:*", "from": "2025-03-01", "to": "2025-03-04" }),
+        ),
     ]
 }
 

@@ -130,17 +130,16 @@ async fn each_kind_fires_and_resolves() {
     let lines = Vec::from_iter(cycle.iter().map(|change| line(change, cycle_ms)));
     assert_eq!(lines, Vec::from_iter(EXPECTED.lines()));
 
-    for (rule, count) in [
-        ("Above", 3),
-        ("Any", 4),
-        ("New", 1),
-        ("Panel", 3),
-        ("Persons", 3),
-    ] {
+    for (rule, count) in [("Above", 3), ("Any", 4), ("Panel", 3), ("Persons", 3)] {
         let data = cycle.iter().find(|one| one.rule == rule).unwrap().data();
         let link = data["link"].as_str().unwrap();
         assert_eq!(node.events_of(link), count, "{link}");
     }
+
+    let new = cycle.iter().find(|one| one.rule == "New").unwrap();
+    let (link, fingerprint) = (&new.data()["link"], &new.labels["fingerprint"]);
+    let (_, page) = link.as_str().unwrap().split_once("errors?").unwrap();
+    assert!(page.contains(&format!("&id={fingerprint}&")), "{link}");
 
     // A test over the past finds the same alerts.
     let path = format!(

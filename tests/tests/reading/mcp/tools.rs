@@ -178,24 +178,16 @@ async fn compare_finds_values_numbers_and_absence_in_a_sample() {
     );
     assert_eq!(
         outcome.texts("field"),
-        [
-            "outcome",
-            "actor_id",
-            "attributes.region",
-            "attributes.items"
-        ]
+        ["actor_id", "attributes.region", "attributes.items"]
     );
     assert_eq!(
-        outcome.rows[1],
+        outcome.rows[0],
         json!({ "field": "actor_id", "value": null, "selected": 0.9, "others": 0.0 })
     );
-    assert_eq!(outcome.rows[2]["value"], "eu");
-    assert!(
-        outcome.rows[3]["value"]
-            .as_str()
-            .unwrap()
-            .starts_with("more than ")
-    );
+    assert_eq!(outcome.rows[1]["value"], "eu");
+    let range = outcome.rows[2]["value"].as_str().unwrap();
+    let low = range.trim_start_matches("≥ ").split(' ').next().unwrap();
+    assert!(low.parse::<u32>().unwrap() >= 70, "{range}");
     assert!(
         outcome
             .notes

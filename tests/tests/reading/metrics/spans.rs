@@ -88,7 +88,7 @@ async fn spans_give_rates_errors_durations_and_the_calls_between_services() {
     );
     assert_eq!(node.at("{__name__=~'.+_total'}", 300).await, "");
     let names = node.data("label/__name__/values", &[]).await;
-    assert_eq!(names.as_array().unwrap().len(), 12, "{names}");
+    assert_eq!(names.as_array().unwrap().len(), 16, "{names}");
 
     node.send(&[counter(
         "traces.spanmetrics.calls",
