@@ -16,7 +16,7 @@ pub(crate) mod json_syntax;
 pub(crate) mod pattern;
 pub(crate) mod percentile;
 mod single;
-mod spans;
+pub(crate) mod spans;
 pub(crate) mod time_bucket;
 pub(crate) mod value_counts;
 mod visitor;
@@ -75,6 +75,7 @@ pub(crate) fn session(state: SessionStateBuilder) -> SessionContext {
         &URL_HOST,
         &URL_PARAMETER,
         &URL_ROUTE,
+        &spans::IS_REQUEST,
         &SPAN_KIND,
         &SPAN_WEIGHT,
         &USER_AGENT,

@@ -67,7 +67,7 @@ pub fn sql(scope: &Scope) -> String {
     let steps = Steps::of(scope);
     format!(
         "SELECT _requests({group}, (CAST(timestamp AS BIGINT) - ({})) / {}, duration_ms, is_error, \
-         sample_weight) AS tallies FROM events WHERE {} AND {REQUESTS}",
+         {REQUESTS}, sample_weight) AS tallies FROM events WHERE {}",
         steps.first_us,
         steps.step_us,
         scope.condition()

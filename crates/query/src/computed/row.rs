@@ -8,18 +8,13 @@ use watershed_schema::{Column, EventType};
 use watershed_sources::LEVELS;
 
 use super::column;
+use crate::functions::spans::{CLIENT, CONSUMER, IS_REQUEST, PRODUCER, SERVER};
 use crate::functions::{
     EXCEPTION_FINGERPRINT, IS_CRAWLER, JSON_GET, SPAN_KIND, SPAN_WEIGHT, URL_HOST, URL_ROUTE,
     USER_AGENT,
 };
 
 pub(crate) const SAMPLE_WEIGHT: &str = "sample_weight";
-
-/// OTLP's numbers of the kinds of spans. A receiver may read an unspecified one as internal.
-const SERVER: i64 = 2;
-const CLIENT: i64 = 3;
-const PRODUCER: i64 = 4;
-const CONSUMER: i64 = 5;
 
 /// The expression of such a column.
 pub(crate) fn value(name: &str) -> Result<Option<Expr>> {
@@ -31,7 +26,7 @@ pub(crate) fn value(name: &str) -> Result<Option<Expr>> {
         "is_crawler" => IS_CRAWLER.call(vec![agent()]),
         "span_kind" => span_kind()?,
         "error_fingerprint" => error_fingerprint()?,
-        "is_request" => is_request()?,
+        "is_request" => is_request(),
         "is_error" => is_error(),
         "is_product_event" => is_product_event(),
         "is_log" => is_a(EventType::Log).or(column(Column::LogMessage).is_not_null()),
@@ -56,7 +51,7 @@ fn http_route() -> Result<Expr> {
 }
 
 /// The spans that start the work of a service, by OpenTelemetry's conventions.
-fn is_request() -> Result<Expr> {
+fn is_request() -> Expr {
     let is_root = || column(Column::ParentId).is_null();
     // Older conventions give the kind `consumer` also to the span that waits for messages.
     let polls = ["receive", "poll"].map(lit);
@@ -65,13 +60,12 @@ fn is_request() -> Result<Expr> {
     let is_connection = column(Column::HttpHost).is_not_null();
     let is_call = (column(Column::DbSystem).is_not_null())
         .or(is_connection.and(column(Column::HttpMethod).is_null()));
-    let by_kind = case(SPAN_KIND.call(vec![column(Column::Data)]))
-        .when(lit(SERVER), lit(true))
-        .when(lit(CLIENT), lit(false))
-        .when(lit(PRODUCER), lit(false))
-        .when(lit(CONSUMER), is_root().and(is_poll).is_not_true())
-        .otherwise(is_root().and(!is_call))?;
-    Ok(is_a(EventType::Trace).and(by_kind))
+    let by_kind = IS_REQUEST.call(vec![
+        SPAN_KIND.call(vec![column(Column::Data)]),
+        is_root().and(is_poll).is_not_true(),
+        is_root().and(!is_call),
+    ]);
+    is_a(EventType::Trace).and(by_kind)
 }
 
 /// A span's own status wins over that of HTTP. As for every client, a page's request fails from 400.

@@ -2,9 +2,9 @@
 
 use std::sync::{Arc, LazyLock};
 
-use arrow::array::{ArrayRef, AsArray as _, Float64Array, Int64Array};
+use arrow::array::{ArrayRef, AsArray as _, BooleanArray, Float64Array, Int64Array};
 use arrow::datatypes::DataType::{self, Boolean, Float64, Int64, Utf8};
-use arrow::datatypes::Float64Type;
+use arrow::datatypes::{Float64Type, Int64Type};
 use datafusion::common::{Result, ScalarValue, exec_datafusion_err};
 use datafusion::logical_expr::{
     Accumulator, AggregateUDF, ColumnarValue, ScalarUDF, Volatility, create_udaf, create_udf,
@@ -13,6 +13,38 @@ use watershed_traces::{Bins, Requests, Tallies, span_kind, span_weight};
 
 use super::map_values;
 
+/// OTLP's numbers of the kinds of spans. A receiver may read an unspecified one as internal.
+pub(crate) const SERVER: i64 = 2;
+pub(crate) const CLIENT: i64 = 3;
+pub(crate) const PRODUCER: i64 = 4;
+pub(crate) const CONSUMER: i64 = 5;
+
+/// Takes a span's kind, and the results for a consumer and for an internal span. None of them is
+/// null. `CASE` would copy the rows of each branch, at several times the cost.
+pub(crate) static IS_REQUEST: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
+    let invoke = |arguments: &[ColumnarValue]| {
+        let columns = ColumnarValue::values_to_arrays(arguments)?;
+        let kinds = columns[0].as_primitive::<Int64Type>();
+        let [consumer, internal] = [1, 2].map(|at| columns[at].as_boolean().values());
+        let is = |kind| {
+            BooleanArray::from_unary(kinds, |one| one == kind)
+                .into_parts()
+                .0
+        };
+        let (server, is_consumer) = (is(SERVER), is(CONSUMER));
+        let is_internal = !&(&(&server | &is_consumer) | &(&is(CLIENT) | &is(PRODUCER)));
+        let all = &(&server | &(&is_consumer & consumer)) | &(&is_internal & internal);
+        Ok(ColumnarValue::Array(Arc::new(BooleanArray::from(all))))
+    };
+    let (takes, invoke) = (vec![Int64, Boolean, Boolean], Arc::new(invoke));
+    Arc::new(create_udf(
+        "_is_request",
+        takes,
+        Boolean,
+        Volatility::Immutable,
+        invoke,
+    ))
+});
 /// OTLP's number of the kind in a span's `data`.
 pub(crate) static SPAN_KIND: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
     of_data("_span_kind", Int64, |data| {
@@ -52,9 +84,21 @@ pub(super) fn aggregates() -> [AggregateUDF; 3] {
     let request = [Utf8, Utf8, Utf8, Int64, Float64, Boolean];
     let with = |more: &[DataType]| [&request[..], more].concat();
     [
-        aggregate("_requests", with(&[Float64]), Utf8, |tallies, columns| {
-            tallies.add(&requests(columns, columns[6].as_primitive()));
-        }),
+        // It takes whether a span counts: as a condition, that would cut every column into short runs.
+        aggregate(
+            "_requests",
+            with(&[Boolean, Float64]),
+            Utf8,
+            |tallies, columns| {
+                let weights = columns[6]
+                    .as_boolean()
+                    .iter()
+                    .zip(columns[7].as_primitive::<Float64Type>());
+                let weights =
+                    weights.map(|(is_counted, weight)| weight.filter(|_| is_counted == Some(true)));
+                tallies.add(&requests(columns, &weights.collect()));
+            },
+        ),
         // `watershed services` of release 0.1.2 passes all spans, whether each is a root, and its `data`.
         aggregate(
             "_request_tallies",

@@ -167,7 +167,7 @@ impl Request {
             return stored;
         }
         Box::pin(self.register_computed(session, &needs, false)).await?;
-        plan(parse(state)?).await
+        computed::unused::remove(plan(parse(state)?).await?).map_err(failed)
     }
 
     /// Adds computed columns to the table `events`, and perhaps the table `persons`.
