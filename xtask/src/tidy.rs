@@ -70,7 +70,7 @@ const LAYERS: &[Layer] = &[
     layer("catalog", &[], &["rusqlite", "iceberg"]),
     layer(
         "lake",
-        &["schema", "catalog"],
+        &["schema", "grouping", "traces", "catalog"],
         &["iceberg", "iceberg-catalog-rest", "parquet", "object_store"],
     ),
     layer(

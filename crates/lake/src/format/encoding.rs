@@ -84,7 +84,7 @@ const PREFIXED: [Column; 4] = [
 /// Ids; zstd finds what a trace's rows share as well as prefixes do.
 const DISTINCT: [Column; 3] = [Column::TraceId, Column::SpanId, Column::ParentId];
 /// Texts that are different in every row and alike.
-const ALIKE: [Column; 2] = [Column::Attributes, Column::Data];
+pub(crate) const ALIKE: [Column; 2] = [Column::Attributes, Column::Data];
 /// Integers with small differences between rows.
 const NEAR: [Column; 8] = [
     Column::Timestamp,
@@ -153,6 +153,10 @@ pub(crate) const FILTERED: [Column; 4] = [
 const FALSE_YES: [f64; 4] = [0.001, 0.001, 0.01, 0.001];
 /// Up to this many rows, dictionaries and the bounds of long texts cost more than they save.
 const TINY_ROWS_MAX: usize = 16;
+/// The names of derived columns say nothing, so that no JSON key outlives the rows that have it.
+pub(crate) const DERIVED_PREFIX: &str = "_derived_";
+/// All derived columns of a column have their dictionaries in memory together.
+const DERIVED_DICTIONARY_BYTES: usize = 256 << 10;
 /// Rows of a row group, Parquet's default.
 pub(crate) const GROUP_ROWS_MAX: u64 = 1 << 20;
 
@@ -175,7 +179,7 @@ impl FileShape {
         schema: &SchemaRef,
     ) -> Result<(SerializedFileWriter<W>, ArrowRowGroupWriterFactory), ParquetError> {
         let options = ArrowWriterOptions::new()
-            .with_properties(self.settings(schema.index_of(Column::MetricName.name()).is_ok()))
+            .with_properties(self.settings(schema))
             .with_skip_arrow_metadata(true);
         ArrowWriter::try_new_with_options(out, Arc::clone(schema), options)?
             .into_serialized_writer()
@@ -194,7 +198,7 @@ impl FileShape {
         if schema.index_of(Column::MetricSeries.name()).is_err() {
             return Ok(writers);
         }
-        let settings = self.settings(true).into_builder();
+        let settings = self.settings(schema).into_builder();
         let settings = settings.set_data_page_row_count_limit(self.group_rows_max);
         let (_, long) = ArrowWriter::try_new(sink(), Arc::clone(schema), Some(settings.build()))?
             .into_serialized_writer()?;
@@ -209,7 +213,8 @@ impl FileShape {
 
     /// Bloom filters are sized for a distinct value in each row, folded to the actual number, and
     /// stored together before the footer.
-    fn settings(self, has_points: bool) -> WriterProperties {
+    fn settings(self, schema: &SchemaRef) -> WriterProperties {
+        let has_points = schema.index_of(Column::MetricName.name()).is_ok();
         let path = |column: Column| ColumnPath::from(column.name());
         let mut settings = WriterProperties::builder()
             .set_compression(zstd(LEVEL))
@@ -273,6 +278,12 @@ impl FileShape {
             for column in MESSAGES {
                 settings = settings.set_column_compression(path(column), zstd(LEVEL_OF_SETTLED));
             }
+        }
+        let names = schema.fields().iter().map(|field| field.name().as_str());
+        for name in names.filter(|name| name.starts_with(DERIVED_PREFIX)) {
+            settings = settings
+                .set_column_statistics_enabled(name.into(), EnabledStatistics::Chunk)
+                .set_column_dictionary_page_size_limit(name.into(), DERIVED_DICTIONARY_BYTES);
         }
         settings.build()
     }

@@ -21,6 +21,7 @@ pub(crate) mod reader;
 mod remote;
 pub(crate) mod replace;
 pub(crate) mod rewrite;
+mod sample;
 mod scope;
 mod source;
 pub(crate) mod summary;

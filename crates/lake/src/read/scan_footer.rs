@@ -1,5 +1,6 @@
 //! Reduces a Parquet footer to what queries need. They find columns by name, so each gets the name
-//! that its field id has in the registry, and those of other engines are left out.
+//! that its field id has in the registry, and those of other engines are left out. A derived
+//! column gets the name of its function.
 //!
 //! Files of earlier releases have all columns, mostly empty. Readers treat a missing column as null, and
 //! column chunks have absolute offsets, so a footer without them describes the same rows in a tenth
@@ -22,12 +23,12 @@ use parquet::schema::types::{ColumnDescriptor, SchemaDescriptor, Type, TypePtr};
 use watershed_schema::Column;
 use watershed_schema::arrow::schema_of;
 
-use crate::LakeError;
 use crate::format::encoding::FILTERED;
 use crate::format::file_columns;
 use crate::statistics::field_names::FOOTER_KEY;
 use crate::statistics::footer::is_all_null;
 use crate::words::directory::WORDS_KEY;
+use crate::{LakeError, derived};
 
 /// The key, in the metadata of a field, of the string that all rows of the file have.
 pub const ONLY_VALUE_KEY: &str = "watershed.only_value";
@@ -44,13 +45,16 @@ pub(super) fn reduce(
 ) -> std::result::Result<ParquetMetaData, LakeError> {
     let (file, groups) = (footer.file_metadata(), footer.row_groups());
     let (mut kept, mut fields) = (Vec::new(), Vec::new());
+    let derived = derived::names(file);
     for (id, found) in file_columns::by_id(table, file.schema_descr())? {
         let leaf = found.leaves.start;
-        if let Some(column) = crate::schema::column(id).filter(|_| !found.is_nested)
+        let name = crate::schema::column(id).map(Column::name);
+        let name = name.or_else(|| derived.get(&id).map(String::as_str));
+        if let Some(name) = name.filter(|_| !found.is_nested)
             && (kept.is_empty() || !groups.iter().all(|group| is_all_null(group.column(leaf))))
         {
             kept.push(leaf);
-            fields.push(renamed(&file.schema_descr().column(leaf), column.name())?);
+            fields.push(renamed(&file.schema_descr().column(leaf), name)?);
         }
     }
     let root = Type::group_type_builder(file.schema().name()).with_fields(fields);
@@ -113,12 +117,9 @@ fn select_each<T: Clone>(groups: &[Vec<T>], leaves: &[usize]) -> Vec<Vec<T>> {
 fn arrow_schema(schema: &SchemaDescriptor, groups: &[RowGroupMetaData]) -> Result<KeyValue> {
     let mut fields = parquet_to_arrow_schema(schema, None)?.fields().to_vec();
     for (leaf, field) in fields.iter_mut().enumerate() {
-        let Some(column) = Column::from_name(field.name()) else {
-            continue;
-        };
+        let column = Column::from_name(field.name());
         // Bounds and Bloom filters are not applied to dictionaries.
-        let is_pruned = column == Column::Ns || FILTERED.contains(&column);
-        let ours = Arc::clone(&schema_of(&[column]).fields()[0]);
+        let is_pruned = column.is_some_and(|one| one == Column::Ns || FILTERED.contains(&one));
         if field.data_type() == &DataType::Utf8
             && !is_pruned
             && groups
@@ -127,9 +128,11 @@ fn arrow_schema(schema: &SchemaDescriptor, groups: &[RowGroupMetaData]) -> Resul
         {
             let (keys, values) = (DataType::Int32, DataType::Utf8);
             let only = only_value(groups, leaf).map(|value| (ONLY_VALUE_KEY.into(), value.into()));
-            let keyed = Field::new_dictionary(column.name(), keys, values, field.is_nullable());
+            let keyed = Field::new_dictionary(field.name(), keys, values, field.is_nullable());
             *field = Arc::new(keyed.with_metadata(only.into_iter().collect()));
-        } else if is_same_type(ours.data_type(), field.data_type()) {
+        } else if let Some(ours) = column.map(|one| Arc::clone(&schema_of(&[one]).fields()[0]))
+            && is_same_type(ours.data_type(), field.data_type())
+        {
             // Any difference, even in metadata, would add a cast.
             *field = ours;
         }

@@ -14,6 +14,7 @@ use super::order::Part;
 use super::reader::{Reader, copied};
 use super::source::{Batch, Chunks, Source};
 use crate::LakeError;
+use crate::derived::writer::{Chunk, Writer};
 use crate::statistics::footer::remove_bounds;
 use crate::words::collector::{Collector, Indexing};
 use crate::words::segment::Segment;
@@ -39,22 +40,74 @@ pub(crate) struct Encoded {
     pub(crate) nans: Option<u64>,
     /// Its word index, if it has one.
     pub(crate) segments: Vec<Segment>,
+    pub(crate) derived: Vec<Chunk>,
     pub(crate) decoded_bytes_peak: usize,
 }
 
-/// A column and the writers of its leaves.
-type Job<'a> = (&'a (i32, FieldRef), Vec<ArrowColumnWriter>);
+/// A column and its writers.
+pub(crate) struct Job<'a> {
+    pub(crate) column: &'a (i32, FieldRef),
+    pub(crate) leaves: Vec<ArrowColumnWriter>,
+    pub(crate) derived: Option<Writer>,
+}
+
+/// Takes the values of a column in their order.
+struct Encoder<'a> {
+    job: Job<'a>,
+    words: Option<Collector>,
+    nans: Option<u64>,
+}
+
+impl Encoder<'_> {
+    fn add(&mut self, values: &ArrayRef) -> Result<(), LakeError> {
+        self.nans
+            .iter_mut()
+            .for_each(|nans| *nans += nans_of(values));
+        self.words.iter_mut().for_each(|words| words.add(values));
+        (self.job.derived.iter_mut()).try_for_each(|derived| derived.add(values))?;
+        write(&mut self.job.leaves, &self.job.column.1, values)
+    }
+
+    /// Adds one row so many times.
+    fn repeat(&mut self, row: &ArrayRef, count: usize) -> Result<(), LakeError> {
+        let (_, field) = self.job.column;
+        if row.null_count() > 0 && !field.is_nullable() {
+            return Err(LakeError::NotCompactable(format!(
+                "column {} is empty in all files",
+                field.name()
+            )));
+        }
+        let rows = interleave(&[row.as_ref()], &vec![(0, 0); SAME_ROWS.min(count)])?;
+        let mut starts = (0..count).step_by(SAME_ROWS);
+        starts.try_for_each(|from| self.add(&rows.slice(0, SAME_ROWS.min(count - from))))
+    }
+
+    fn finish(self, decoded_bytes_peak: usize) -> Result<Encoded, LakeError> {
+        let chunks = self.job.leaves.into_iter().map(ArrowColumnWriter::close);
+        let mut chunks = chunks.collect::<Result<Vec<_>, _>>()?;
+        if self.nans.is_some_and(|nans| nans > 0) {
+            chunks.iter_mut().try_for_each(remove_bounds)?;
+        }
+        Ok(Encoded {
+            chunks,
+            nans: self.nans,
+            segments: self.words.map(Collector::finish).unwrap_or_default(),
+            derived: self.job.derived.map_or(Ok(Vec::new()), Writer::close)?,
+            decoded_bytes_peak,
+        })
+    }
+}
 
 impl Window<'_> {
     /// Encodes these columns; they come back in their order.
-    pub(crate) fn encode(
+    pub(crate) fn encode<'j>(
         &self,
-        jobs: Vec<Job<'_>>,
+        jobs: impl Iterator<Item = Job<'j>>,
         threads: usize,
     ) -> Result<Vec<Encoded>, LakeError> {
-        let mut jobs: Vec<_> = jobs.into_iter().enumerate().collect();
+        let mut jobs: Vec<_> = jobs.enumerate().collect();
         // Popped from the end: the longest first, so that none is left to one thread while the others have nothing to do.
-        jobs.sort_by_key(|(_, ((id, _), _))| self.bytes(*id));
+        jobs.sort_by_key(|(_, job)| self.bytes(job.column.0));
         let (jobs, done, memory) = (
             Mutex::new(jobs),
             Mutex::new(Vec::new()),
@@ -83,15 +136,16 @@ impl Window<'_> {
             .sum()
     }
 
-    fn encode_one(
-        &self,
-        (column, mut writers): Job<'_>,
-        memory: &Memory,
-    ) -> Result<Encoded, LakeError> {
-        let (id, field) = column;
-        let mut words = self.indexing.and_then(|of| of.collector(column));
+    fn encode_one(&self, job: Job<'_>, memory: &Memory) -> Result<Encoded, LakeError> {
+        let column @ (id, field) = job.column;
+        let mut encoder = Encoder {
+            job,
+            words: self.indexing.and_then(|of| of.collector(column)),
+            nans: (field.data_type() == &DataType::Float64).then_some(0),
+        };
         if let Some(value) = self.only_value(column)? {
-            return self.encode_same(field, &value, writers, words);
+            encoder.repeat(&value, self.part.rows)?;
+            return encoder.finish(0);
         }
         let plan = Plan::of(
             self.inputs.iter().map(|(source, _)| *source),
@@ -99,25 +153,11 @@ impl Window<'_> {
             self.decoded_bytes_max,
         );
         let _taken = memory.take(plan.bytes_max);
-        let (mut values, mut nans) = (
-            Column::open(&self.inputs, column, self.part, plan),
-            is_fraction(field).then_some(0),
-        );
+        let mut values = Column::open(&self.inputs, column, self.part, plan);
         while let Some(slice) = values.next()? {
-            nans.iter_mut().for_each(|nans| *nans += nans_of(&slice));
-            words.iter_mut().for_each(|words| words.add(&slice));
-            write(&mut writers, field, &slice)?;
+            encoder.add(&slice)?;
         }
-        let mut chunks = closed(writers)?;
-        if nans.is_some_and(|nans| nans > 0) {
-            chunks.iter_mut().try_for_each(remove_bounds)?;
-        }
-        Ok(Encoded {
-            chunks,
-            nans,
-            segments: words.map(Collector::finish).unwrap_or_default(),
-            decoded_bytes_peak: values.decoded_bytes_peak(),
-        })
+        encoder.finish(values.decoded_bytes_peak())
     }
 
     /// The value, possibly null, that statistics prove for every row of all inputs.
@@ -148,43 +188,4 @@ impl Window<'_> {
             .and_then(|mut columns| columns.pop())
             .map(|column| copied(&column)))
     }
-
-    /// A column with the same in every row.
-    fn encode_same(
-        &self,
-        field: &FieldRef,
-        row: &ArrayRef,
-        mut writers: Vec<ArrowColumnWriter>,
-        mut words: Option<Collector>,
-    ) -> Result<Encoded, LakeError> {
-        if row.null_count() > 0 && !field.is_nullable() {
-            return Err(LakeError::NotCompactable(format!(
-                "column {} is empty in all files",
-                field.name()
-            )));
-        }
-        let rows = interleave(
-            &[row.as_ref()],
-            &vec![(0, 0); SAME_ROWS.min(self.part.rows)],
-        )?;
-        for from in (0..self.part.rows).step_by(SAME_ROWS) {
-            let slice = rows.slice(0, SAME_ROWS.min(self.part.rows - from));
-            words.iter_mut().for_each(|words| words.add(&slice));
-            write(&mut writers, field, &slice)?;
-        }
-        Ok(Encoded {
-            chunks: closed(writers)?,
-            nans: is_fraction(field).then_some(0),
-            segments: words.map(Collector::finish).unwrap_or_default(),
-            decoded_bytes_peak: 0,
-        })
-    }
-}
-
-fn closed(writers: Vec<ArrowColumnWriter>) -> parquet::errors::Result<Vec<ArrowColumnChunk>> {
-    writers.into_iter().map(ArrowColumnWriter::close).collect()
-}
-
-fn is_fraction(field: &FieldRef) -> bool {
-    field.data_type() == &DataType::Float64
 }

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::io::{self, Write};
 use std::sync::Arc;
 
-use arrow::datatypes::FieldRef;
+use arrow::datatypes::{FieldRef, Schema};
 use bytes::Bytes;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use iceberg::io::FileWrite;
@@ -21,14 +21,17 @@ use parking_lot::Mutex;
 use parquet::arrow::arrow_writer::ArrowColumnWriter;
 use parquet::file::properties::DEFAULT_PAGE_SIZE;
 use parquet::file::writer::SerializedFileWriter;
+use parquet::schema::types::SchemaDescriptor;
 
-use super::encode::{Encoded, Window};
+use super::encode::{Encoded, Job, Window};
 use super::files::Written;
 use super::live::LiveFile;
 use super::order::{Order, Part};
+use super::sample;
 use super::source::{Chunks, Source};
 use super::target::Target;
 use crate::cache::filter_cache::Key;
+use crate::derived::{Content, Derived};
 use crate::format::encoding::{FileShape, Grade};
 use crate::storage::turns::Turn;
 use crate::words::collector::Indexing;
@@ -117,27 +120,35 @@ impl<'a> Rewrite<'a> {
             page_bytes: DEFAULT_PAGE_SIZE,
             has_id_filter: self.to.has_id_filter,
         };
-        let (mut file, groups) = shape.writer(out.buffer.clone(), &self.to.schema)?;
         let block_rows = words::block_rows(layout.group_rows_max);
         let indexing = (rows >= block_rows).then_some(Indexing {
             block_rows,
             has_ids: !self.to.has_id_filter,
         });
+        let derived = self.derived(grade, indexing).await?;
+        let stored = self.to.schema.fields().iter().cloned();
+        let columns = Vec::from_iter(stored.chain(derived.fields().map(Arc::new)));
+        let columns = Arc::new(Schema::new(columns));
+        let (mut file, groups) = shape.writer(out.buffer.clone(), &columns)?;
         let mut directory = Directory::new(block_rows);
         for part in order.cut(self.sources.len(), layout.group_rows_max) {
             let group = file.flushed_row_groups().len();
-            let leaves =
-                shape.column_writers(&self.to.schema, file.schema_descr(), &groups, group)?;
+            let leaves = shape.column_writers(&columns, file.schema_descr(), &groups, group)?;
+            let jobs = self.jobs(file.schema_descr(), leaves, &derived);
             let segments = self
-                .write_group(&part, indexing, &mut file, leaves, &mut out)
+                .write_group(&part, indexing, &mut file, jobs, &mut out)
                 .await?;
             directory.write_group(&mut file, part.rows, segments)?;
             out.send().await?;
         }
-        if let Some(entry) = directory.footer_entry() {
+        let entries = [
+            directory.footer_entry(),
+            derived.footer_entry(&out.derived),
+            Some(self.field_names(rows).footer_entry()),
+        ];
+        for entry in entries.into_iter().flatten() {
             file.append_key_value_metadata(entry);
         }
-        file.append_key_value_metadata(self.field_names(rows).footer_entry());
         let footer = file.close()?;
         let (tail, nans, decoded_bytes_peak) = out.close().await?;
         let bytes = tail.1 + tail.0.len() as u64;
@@ -167,6 +178,38 @@ impl<'a> Rewrite<'a> {
         }))
     }
 
+    /// A file has them if it will stay, and is long enough for a word index.
+    async fn derived(&self, grade: Grade, words: Option<Indexing>) -> Result<Derived, LakeError> {
+        if grade == Grade::Settled && words.is_some() && Derived::fit_into(self.table.metadata()) {
+            return sample::derived(&self.sources, &self.to, self.written.files())
+                .boxed()
+                .await;
+        }
+        Ok(Derived::default())
+    }
+
+    /// Gives each column the writers of its leaves, and of the columns that are derived from it.
+    fn jobs(
+        &self,
+        file: &SchemaDescriptor,
+        mut leaves: Vec<ArrowColumnWriter>,
+        derived: &Derived,
+    ) -> Vec<Job<'_>> {
+        let mut jobs = Vec::from_iter(self.to.fields().iter().map(|column| Job {
+            column,
+            leaves: Vec::new(),
+            derived: None,
+        }));
+        for (of, writer) in derived.writers(leaves.split_off(leaves.len() - derived.len())) {
+            let job = jobs.iter_mut().find(|job| job.column.0 == schema::id(of));
+            job.expect("invariant: the file has the column").derived = Some(writer);
+        }
+        for (leaf, writer) in leaves.into_iter().enumerate() {
+            jobs[file.get_column_root_idx(leaf)].leaves.push(writer);
+        }
+        jobs
+    }
+
     /// The inputs' paths. A deletion keeps none, because keys can contain the deleted data too.
     fn field_names(&self, rows: usize) -> FieldNames {
         let footers = || self.sources.iter().map(Source::metadata);
@@ -186,14 +229,10 @@ impl<'a> Rewrite<'a> {
         part: &Part<'_>,
         indexing: Option<Indexing>,
         file: &mut SerializedFileWriter<Buffer>,
-        leaves: Vec<ArrowColumnWriter>,
+        jobs: Vec<Job<'_>>,
         out: &mut Out,
     ) -> Result<Vec<(i32, Segment)>, LakeError> {
-        let mut writers = Vec::from_iter(self.to.fields().iter().map(|_| Vec::new()));
-        for (leaf, writer) in leaves.into_iter().enumerate() {
-            writers[file.schema_descr().get_column_root_idx(leaf)].push(writer);
-        }
-        let mut writers = writers.into_iter();
+        let (mut jobs, mut derived) = (jobs.into_iter(), Vec::new());
         let (mut group, mut segments) = (file.next_row_group()?, Vec::new());
         for columns in self.windows() {
             let chunks = self
@@ -206,12 +245,12 @@ impl<'a> Rewrite<'a> {
                 decoded_bytes_max: self.bytes_max,
                 indexing,
             };
-            let jobs = columns.iter().zip(writers.by_ref());
-            let encoded = window.encode(jobs.collect(), self.threads)?;
+            let encoded = window.encode(jobs.by_ref().take(columns.len()), self.threads)?;
             drop(chunks);
             for ((id, _), encoded) in columns.iter().zip(encoded) {
                 out.note(*id, &encoded);
                 segments.extend(encoded.segments.into_iter().map(|of| (*id, of)));
+                derived.extend(encoded.derived);
                 for chunk in encoded.chunks {
                     chunk.append_to_row_group(&mut group)?;
                 }
@@ -219,6 +258,12 @@ impl<'a> Rewrite<'a> {
             // Other writers must not wait for the upload.
             drop(turn);
             out.send().await?;
+        }
+        derived.sort_by_key(|column| column.place);
+        out.derived.resize(derived.len(), Content::Empty);
+        for column in derived {
+            out.derived[column.place] = column.content.max(out.derived[column.place]);
+            column.chunk.append_to_row_group(&mut group)?;
         }
         group.close()?;
         Ok(segments)
@@ -300,6 +345,7 @@ struct Out {
     file: Box<dyn FileWrite>,
     bytes: u64,
     nans: HashMap<i32, u64>,
+    derived: Vec<Content>,
     decoded_bytes_peak: usize,
 }
 
@@ -310,6 +356,7 @@ impl Out {
             file,
             bytes: 0,
             nans: HashMap::new(),
+            derived: Vec::new(),
             decoded_bytes_peak: 0,
         }
     }

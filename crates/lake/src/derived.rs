@@ -1,0 +1,109 @@
+//! Derived columns: a function of one column, stored beside it in a settled file.
+//! `docs/decisions/derived-columns.md` describes the format.
+//!
+//! **Invariant:** a function cannot fail, and what it returns never changes within a version. A file
+//! without the column says nothing about the value: the reader computes it.
+
+pub(crate) mod choice;
+mod paths;
+pub(crate) mod writer;
+
+use std::collections::{BTreeMap, HashMap};
+
+use arrow::datatypes::{DataType, Field};
+use iceberg::spec::TableMetadata;
+use parquet::arrow::PARQUET_FIELD_ID_META_KEY;
+use parquet::file::metadata::{FileMetaData, KeyValue};
+use watershed_schema::Column;
+
+use crate::format::encoding::DERIVED_PREFIX;
+
+/// The key under which a [`Derivation::Path`] has its value.
+pub const DERIVED_KEY: &str = "V";
+const FOOTER_KEY: &str = "watershed.derived";
+/// Far from the ids of both our columns and those of other engines.
+const FIRST_ID: i32 = 500_000;
+const COLUMNS_MAX: u8 = 64;
+
+/// A function of a column. All results are stored as text.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Derivation {
+    /// A JSON object with the value at this path, as it was written, under [`DERIVED_KEY`]. If the
+    /// path differs in lower case, the value at that one is under the key in lower case.
+    Path(String),
+    /// OTLP's number of the kind in a span's `data`.
+    SpanKind,
+    /// The number of spans that the one with this `data` represents.
+    SpanWeight,
+    /// The template of a log message.
+    LogTemplate,
+}
+
+impl Derivation {
+    /// The name in [`crate::Pinned::scan_footer`]. It has the version, so no other version is found.
+    #[must_use]
+    pub fn name(&self, of: Column) -> String {
+        let of = of.name();
+        match self {
+            Self::Path(path) => format!("{of}:path:1:{path}"),
+            Self::SpanKind => format!("{of}:span_kind:1"),
+            Self::SpanWeight => format!("{of}:span_weight:1"),
+            Self::LogTemplate => format!("{of}:log_template:1"),
+        }
+    }
+}
+
+/// The state of a derived column. That of a file is the greatest of its row groups.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Content {
+    #[default]
+    Empty,
+    Complete,
+    /// It lacks a value.
+    Abandoned,
+}
+
+/// The derived columns of a new file, in their order. Those of one column are adjacent.
+#[derive(Debug, Default)]
+pub(crate) struct Derived(Vec<(Column, Derivation)>);
+
+impl Derived {
+    /// ClickHouse refuses a file with an id above the highest of its table.
+    pub(crate) fn fit_into(table: &TableMetadata) -> bool {
+        let ids = FIRST_ID..FIRST_ID + i32::from(COLUMNS_MAX);
+        let mut fields = table.current_schema().as_struct().fields().iter();
+        table.last_column_id() >= ids.end
+            && fields
+                .all(|field| !ids.contains(&field.id) && !field.name.starts_with(DERIVED_PREFIX))
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(crate) fn fields(&self) -> impl Iterator<Item = Field> {
+        (0..self.len()).zip(FIRST_ID..).map(|(at, id)| {
+            let id = HashMap::from([(PARQUET_FIELD_ID_META_KEY.to_owned(), id.to_string())]);
+            Field::new(format!("{DERIVED_PREFIX}{at}"), DataType::Utf8, true).with_metadata(id)
+        })
+    }
+
+    /// Names the complete columns.
+    pub(crate) fn footer_entry(&self, contents: &[Content]) -> Option<KeyValue> {
+        let all = self.0.iter().zip(FIRST_ID..).zip(contents);
+        let named = all.filter(|(_, content)| **content == Content::Complete);
+        let names = BTreeMap::from_iter(named.map(|(((of, one), id), _)| (id, one.name(*of))));
+        let json = serde_json::to_string(&names).ok();
+        (!names.is_empty()).then(|| KeyValue::new(FOOTER_KEY.to_owned(), json))
+    }
+}
+
+/// The names of a file's derived columns by field id.
+pub(crate) fn names(file: &FileMetaData) -> BTreeMap<i32, String> {
+    let mut entries = file.key_value_metadata().into_iter().flatten();
+    let entry = entries.find(|entry| entry.key == FOOTER_KEY);
+    let names = entry.and_then(|entry| serde_json::from_str(entry.value.as_ref()?).ok());
+    let mut names: BTreeMap<i32, String> = names.unwrap_or_default();
+    names.retain(|_, name| Column::from_name(name).is_none());
+    names
+}
