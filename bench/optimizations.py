@@ -46,11 +46,12 @@ REQUESTS = {
     "time_buckets": "SELECT date_trunc('day', timestamp), count(*) FROM events_at('2200-01-01') GROUP BY 1 ORDER BY 1",
     "file_constants": f"SELECT count(*) {LAKE} AND service_name = 'shop'",
     "dictionaries": f"SELECT count(*) {LAKE} AND regexp_like(lower(event_name), '^s.*p$')",
+    "derived_columns": f"SELECT properties.plan, count(*) {LAKE} GROUP BY 1 ORDER BY 1",
     "shared_distinct": f"SELECT count(DISTINCT actor_id) {LAKE}",
     "single_phase": FUNNEL,
     "group_by_hash": FUNNEL,
     "substring_search": f"SELECT count(*) {LAKE} AND outcome_reason ILIKE '%Card Declined%'",
-    "json_key_search": f"SELECT count(*) {LAKE} AND json_get(properties, 'plan') = 'team'",
+    "json_key_search": f"SELECT count(*) {HOT} AND json_get(properties, 'plan') = 'team'",
     "in_memory": f"SELECT event_name, count(*) {LAKE} GROUP BY 1 ORDER BY 1",
 }
 

@@ -50,6 +50,8 @@ optimizations! {
     FileConstants = "file_constants",
     /// An expression of a dictionary-encoded column is computed once for each value.
     Dictionaries = "dictionaries",
+    /// JSON paths, log templates and the kinds of spans are read from the columns that files derive.
+    DerivedColumns = "derived_columns",
     /// `count(DISTINCT …)` uses one set of hashes for all partitions.
     SharedDistinct = "shared_distinct",
     /// Funnels are aggregated in one phase.

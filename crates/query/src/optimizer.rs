@@ -2,6 +2,7 @@
 
 pub(crate) mod distinct;
 pub(crate) mod into_scans;
+pub(crate) mod operands;
 mod row_hashes;
 pub(crate) mod single_phase;
 pub(crate) mod substring;

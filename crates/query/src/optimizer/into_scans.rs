@@ -1,4 +1,4 @@
-//! Moves casts to dictionaries and rounded times into the scans, where files make them cheap.
+//! Moves casts to dictionaries, rounded times and derived values into the scans, where files make them cheap.
 
 use std::sync::Arc;
 
@@ -6,6 +6,7 @@ use arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::Result;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
 use datafusion::physical_plan::ExecutionPlan;
@@ -14,6 +15,8 @@ use datafusion::physical_plan::union::UnionExec;
 
 use super::time_buckets;
 use crate::scan::lake::buckets::rounded_column;
+use crate::scan::lake::conditions::is_comparison;
+use crate::scan::lake::derived;
 use crate::{Optimization, runtime};
 
 type Plan = Arc<dyn ExecutionPlan>;
@@ -25,6 +28,7 @@ pub(crate) struct IntoScans;
 impl PhysicalOptimizerRule for IntoScans {
     fn optimize(&self, plan: Plan, _: &ConfigOptions) -> Result<Plan> {
         let plan = plan.transform_down(time_buckets::below_aggregate)?.data;
+        let plan = plan.transform_up(over_comparisons)?.data;
         Ok(plan.transform_down(below_union)?.data)
     }
 
@@ -37,6 +41,36 @@ impl PhysicalOptimizerRule for IntoScans {
     }
 }
 
+fn reads_derived(projection: &ProjectionExec) -> bool {
+    let is_derived = |column: &ProjectionExpr| {
+        let found = column.expr.exists(|part| Ok(derived::of(part).is_some()));
+        found.unwrap_or(false)
+    };
+    projection.expr().iter().any(is_derived) && runtime::is_on(Optimization::DerivedColumns)
+}
+
+/// Computed columns share conditions such as `event_type = 'trace'`, which DataFusion puts into a
+/// projection of their own. That would keep the one above it out of the scans.
+fn over_comparisons(mut node: Plan) -> Result<Transformed<Plan>> {
+    let is_cheap = |ProjectionExpr { expr, .. }: &ProjectionExpr| {
+        let parts = expr.children();
+        parts.iter().all(|part| part.children().is_empty())
+            && parts.iter().filter(|part| part.is::<Column>()).count() <= 1
+            && is_comparison(expr)
+    };
+    let mut is_changed = false;
+    while let Some(upper) = node.downcast_ref::<ProjectionExec>()
+        && let Some(lower) = upper.input().downcast_ref::<ProjectionExec>()
+        && reads_derived(upper)
+        && lower.expr().iter().all(is_cheap)
+    {
+        let both = lower.projection_expr().try_merge(upper.projection_expr())?;
+        let both = ProjectionExec::try_new(both.iter().cloned(), Arc::clone(lower.input()))?;
+        (node, is_changed) = (Arc::new(both) as Plan, true);
+    }
+    Ok(Transformed::new_transformed(node, is_changed))
+}
+
 fn below_union(node: Plan) -> Result<Transformed<Plan>> {
     let is_dictionary = |field: &FieldRef| matches!(field.data_type(), DataType::Dictionary(..));
     let is_rounding = |column: &ProjectionExpr| rounded_column(&column.expr).is_some();
@@ -47,6 +81,7 @@ fn below_union(node: Plan) -> Result<Transformed<Plan>> {
                 && runtime::is_on(Optimization::Dictionaries))
                 || (projection.expr().iter().any(is_rounding)
                     && runtime::is_on(Optimization::TimeBuckets))
+                || reads_derived(projection)
         });
     if !is_cheaper_in_scan {
         return Ok(Transformed::no(node));

@@ -6,6 +6,7 @@ mod adapter;
 pub(crate) mod buckets;
 pub(crate) mod conditions;
 mod counts;
+pub(crate) mod derived;
 mod files;
 pub(crate) mod pages;
 pub(crate) mod portable;

@@ -24,6 +24,7 @@ use super::conditions::{Conditions, OnError};
 use super::overlap::Overlap;
 use super::shape::{Rank, Shape};
 use crate::HotRange;
+use crate::hot::TIER;
 use crate::scan::hot;
 use crate::scan::predicates::Predicates;
 use crate::session::{Executable, Planner};
@@ -58,7 +59,8 @@ pub(super) struct Sources {
     is_lookup: bool,
     /// The columns of the first step.
     schema: SchemaRef,
-    time_index: usize,
+    /// The same without those of the conditions, if a scan of the lake applies all of them.
+    keys: Option<SchemaRef>,
     conditions: Conditions,
     context: Arc<TaskContext>,
     hasher: RandomState,
@@ -100,17 +102,21 @@ impl Sources {
             .iter()
             .flat_map(Expr::column_refs)
             .map(|column| column.name());
-        let names = filtered
-            .chain(shape.group.as_deref())
-            .chain([Column::Timestamp.name()]);
-        let indices = names
-            .map(|name| all.index_of(name))
-            .collect::<Result<BTreeSet<_>, _>>()?;
-        let schema = Arc::new(all.project(&Vec::from_iter(indices))?);
+        let keys = shape.group.as_deref().into_iter();
+        let keys = Vec::from_iter(keys.chain([Column::Timestamp.name()]));
+        let filtered = Vec::from_iter(filtered);
+        let with_keys = |names: &[&str]| -> Result<SchemaRef> {
+            let indices = names.iter().chain(&keys).map(|name| all.index_of(name));
+            let indices = indices.collect::<Result<BTreeSet<_>, _>>()?;
+            Ok(Arc::new(all.project(&Vec::from_iter(indices))?))
+        };
+        let schema = with_keys(&filtered)?;
+        let keys = (!filtered.contains(&TIER)).then(|| with_keys(&[]));
+        let keys = keys.transpose()?;
         let conditions = Conditions::new(&planner.state, &shape.filters, &schema)?;
         Ok(Self {
             context: planner.state.task_ctx(),
-            time_index: schema.index_of(Column::Timestamp.name())?,
+            keys,
             hasher: RandomState::new(),
             is_lookup: predicates
                 .ids
@@ -226,14 +232,17 @@ impl Sources {
             OnError::Fail => &self.shape.filters,
             OnError::Match => &self.conditions.comparisons,
         };
-        let mut batches = self.read(index, &self.schema, threshold(), in_scan).await?;
+        let is_file = matches!(self.sorted[index].data, Data::Lake { .. });
+        let keys = (self.keys.as_ref()).filter(|_| is_file && on_error == OnError::Fail);
+        let schema = keys.unwrap_or(&self.schema);
+        let mut batches = self.read(index, schema, threshold(), in_scan).await?;
         let mut best = None;
         while let Some(batch) = batches.try_next().await? {
-            let batch = within(&batch, &self.shape.times_us(threshold()))?;
-            let batch = self.conditions.matches(&batch, on_error)?;
-            let times = batch
-                .column(self.time_index)
-                .as_primitive::<TimestampMicrosecondType>();
+            let mut batch = within(&batch, &self.shape.times_us(threshold()))?;
+            if keys.is_none() {
+                batch = self.conditions.matches(&batch, on_error)?;
+            }
+            let times = batch[Column::Timestamp.name()].as_primitive::<TimestampMicrosecondType>();
             let groups = self
                 .shape
                 .group

@@ -18,6 +18,7 @@ use datafusion::physical_plan::ExecutionPlan;
 
 use crate::optimizer::distinct::SharedDistinct;
 use crate::optimizer::into_scans::IntoScans;
+use crate::optimizer::operands::DerivedOperands;
 use crate::optimizer::single_phase::SinglePhase;
 use crate::persons::PersonPresence;
 use crate::runtime::{Scope, check_cancelled};
@@ -42,6 +43,7 @@ pub(super) fn logical() -> Result<Vec<LogicalRule>> {
         }
     }
     rules.push(Arc::new(PersonPresence));
+    rules.push(Arc::new(DerivedOperands));
     if Scope::current().is_spilling() {
         rules.push(Arc::new(DistinctAsGroups));
     }

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
+use watershed_lake::CompactionLimits;
+use watershed_lake::storage::Files;
 use watershed_query::{Engine, Lookup, Optimization};
-use watershed_schema::{BatchBuilder, Column, TenantId};
+use watershed_schema::{BatchBuilder, Column, Epoch, TenantId};
 use watershed_test_support::assert_contains;
 
 use crate::support::cluster::cluster;
-use crate::support::cold::{Cold, HOUR_US, LIMITS, SHARD, session, trace};
+use crate::support::cold::{Cold, HOUR_US, LIMITS, SHARD, open_with, session, trace};
 use crate::support::hot::Hot;
 use crate::support::{spill_settings, texts};
 
@@ -63,7 +65,7 @@ fn case(optimization: Optimization) -> (Option<&'static str>, Sign) {
             "SELECT count(*) FROM events WHERE actor_id ILIKE '%R 1%'",
             Sign::Plan("contains_ignoring_case("),
         ),
-        Optimization::JsonKeySearch => (
+        Optimization::JsonKeySearch | Optimization::DerivedColumns => (
             "SELECT sum(json_number(properties, 'n')) FROM events",
             Sign::None,
         ),
@@ -95,7 +97,26 @@ struct Run {
 impl World {
     /// Three hours of events. The first two are one file each, and the last is hot.
     async fn new() -> Self {
-        let (cold, hot) = (Cold::new().await, Arc::new(Hot::default()));
+        Self::of(Cold::new().await, HOUR_US).await
+    }
+
+    /// The same events within an hour. Those of the lake are in one settled file.
+    async fn settled() -> Self {
+        let mut cold = Cold::new().await;
+        cold.lake = open_with(&cold.dir, Files::default().with_row_group_rows(256)).await;
+        let world = Self::of(cold, 1_000).await;
+        let limits = CompactionLimits::default();
+        world
+            .cold
+            .lake
+            .compact(&limits, Epoch(1))
+            .await
+            .expect("compacts");
+        world
+    }
+
+    async fn of(cold: Cold, step_us: i64) -> Self {
+        let hot = Arc::new(Hot::default());
         for hour in 0..3 {
             let mut batch = BatchBuilder::new(TenantId::default(), 0);
             for n in 0..200_u32 {
@@ -104,7 +125,7 @@ impl World {
                     row.str(Column::Ns, "default");
                     row.str(Column::EventType, "track");
                     row.str(Column::EventName, &format!("name {}", n % 3));
-                    row.int(Column::Timestamp, hour * HOUR_US + i64::from(n));
+                    row.int(Column::Timestamp, hour * step_us + i64::from(n));
                     row.str(Column::ServiceName, "shop");
                     row.str(Column::TraceId, &trace(u64::from(n % 50)));
                     row.str(Column::SessionId, &session(u64::from(n % 9)));
@@ -168,7 +189,7 @@ impl World {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_optimization_applies_only_when_on_and_keeps_the_result() {
-    let world = World::new().await;
+    let worlds = [World::new().await, Box::pin(World::settled()).await];
     let has_one_core = std::thread::available_parallelism().unwrap().get() == 1;
     for &optimization in Optimization::ALL {
         let (name, (sql, sign)) = (optimization.as_str(), case(optimization));
@@ -176,6 +197,7 @@ async fn each_optimization_applies_only_when_on_and_keeps_the_result() {
         if has_one_core && sql == Some(FUNNEL) {
             continue;
         }
+        let world = &worlds[usize::from(optimization == Optimization::DerivedColumns)];
         let on = world.run(optimization, &[]).await;
         let off = world.run(optimization, &[optimization]).await;
         let all_off = world.run(optimization, Optimization::ALL).await;

@@ -3,8 +3,10 @@
 use crate::support::{cold, hot};
 
 mod constants;
+mod derived;
 mod distinct;
 mod lookups;
+mod merged;
 mod model;
 mod points;
 mod search;

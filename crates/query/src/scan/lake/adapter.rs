@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 use watershed_lake::ONLY_VALUE_KEY;
 
 use super::used_values::UsedValues;
-use super::{buckets, repeated};
+use super::{buckets, derived, repeated};
 use crate::Optimization;
 use crate::runtime::{self, width};
 
@@ -97,7 +97,7 @@ struct Adapter {
 
 impl PhysicalExprAdapter for Adapter {
     fn rewrite(&self, expr: Expr) -> Result<Expr> {
-        let expr = expr.transform_down(|part| {
+        let expr = derived::substitute(expr, &self.file)?.transform_down(|part| {
             let text = self.only_value(&part).map(ScalarValue::from);
             let value = text.or_else(|| buckets::only_bucket(&part, &self.file));
             Ok(match value {

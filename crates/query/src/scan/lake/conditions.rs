@@ -47,7 +47,7 @@ pub(crate) fn cannot_fail(condition: &Expr) -> bool {
 }
 
 /// True only for comparisons and their combinations.
-pub(super) fn is_comparison(condition: &Expr) -> bool {
+pub(crate) fn is_comparison(condition: &Expr) -> bool {
     use Operator::{And, Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq, Or};
     let is_safe = |part: &Expr| {
         if let Some(binary) = part.downcast_ref::<BinaryExpr>() {

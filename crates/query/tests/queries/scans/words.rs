@@ -3,60 +3,19 @@
 use std::ops::Range;
 use std::path::Path;
 use std::process::Command;
-use std::sync::Arc;
 
 use datafusion::parquet::arrow::ArrowWriter;
 use datafusion::parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use datafusion::parquet::file::properties::WriterProperties;
 use fastrand::Rng;
 use serde_json::{Value, json};
-use watershed_lake::storage::Files;
-use watershed_lake::{CompactionLimits, DeleteFilter, FileFilter, FileToRead, WordCondition};
-use watershed_query::{Engine, Optimization};
-use watershed_schema::{BatchBuilder, Column, Epoch, EventWriter, TenantId};
+use watershed_lake::{CompactionLimits, DeleteFilter, FileToRead, WordCondition};
+use watershed_query::Optimization;
+use watershed_schema::{Column, Epoch};
 
-use super::cold::{Cold, LIMITS, SHARD, open_with};
-use super::hot::Hot;
-use crate::support::texts;
-
-/// Row groups of so many rows have blocks of two.
-const GROUP_ROWS: usize = 256;
-const ROWS: u32 = 600;
-
-/// A table of one merged file, in which a row's number is its `timestamp`.
-struct Table(Cold);
+use super::merged::{GROUP_ROWS, ROWS, Table, id, local, run};
 
 impl Table {
-    /// Rows from `theirs` on belong to the tenant `other`.
-    async fn new(theirs: u32, mut fill: impl FnMut(u32, &mut EventWriter<'_>)) -> Self {
-        let (mut cold, hot) = (Cold::new().await, Hot::default());
-        let files = Files::default().with_row_group_rows(GROUP_ROWS);
-        cold.lake = open_with(&cold.dir, files).await;
-        for first in (0..ROWS).step_by(100) {
-            let tenant = if first < theirs { "default" } else { "other" };
-            let mut batch = BatchBuilder::new(TenantId::new(tenant).expect("a tenant"), 0);
-            for n in first..first + 100 {
-                batch.row(None, |row| {
-                    row.str(Column::Id, &id(n));
-                    row.str(Column::Ns, tenant);
-                    row.str(Column::EventType, "log");
-                    row.str(Column::EventName, "line");
-                    row.int(Column::Timestamp, n.into());
-                    fill(n, row);
-                });
-            }
-            hot.push(SHARD, Arc::new(batch.finish().expect("rows")));
-            hot.archive(&cold.lake, &[(SHARD, hot.tail(SHARD))]).await;
-        }
-        let limits = CompactionLimits::default();
-        cold.lake
-            .compact(&limits, Epoch(1))
-            .await
-            .expect("compacts")
-            .expect("has work");
-        Self(cold)
-    }
-
     /// Each row has its own word, actor and attribute.
     async fn numbered(theirs: u32) -> Self {
         Self::new(theirs, |n, row| {
@@ -66,13 +25,6 @@ impl Table {
             row.json(Column::Attributes, &format!(r#"{{"order":"o-{n}"}}"#));
         })
         .await
-    }
-
-    async fn file(&self) -> FileToRead {
-        let pinned = self.0.lake.pin().await.expect("pins");
-        let mut files = pinned.files(&FileFilter::default()).await.expect("reads");
-        assert_eq!(files.len(), 1);
-        files.remove(0)
     }
 
     /// The rows that the index of a file leaves, read without any cache.
@@ -95,31 +47,10 @@ impl Table {
     async fn left(&self, condition: &WordCondition) -> Vec<usize> {
         self.left_in(&self.file().await, condition).await
     }
-
-    fn engine(&self, off: &[Optimization]) -> Engine {
-        let lake = Some(Arc::new(self.0.lake.clone()));
-        Engine::new(Arc::new(Hot::default()), lake, LIMITS).without(off)
-    }
-}
-
-/// A generated id; ten rows share a request.
-fn id(n: u32) -> String {
-    format!("r{:032x}.{:06x}", n / 10, n % 10)
 }
 
 fn message(word: &str) -> WordCondition {
     WordCondition::has_words(Column::LogMessage, word)
-}
-
-fn local(file: &FileToRead) -> &str {
-    file.path.trim_start_matches("file://")
-}
-
-/// The values of a result, or its error.
-async fn run(engine: &Engine, sql: &str) -> Result<Vec<String>, String> {
-    let rows = texts(engine.sql(&TenantId::default(), sql, None).await).await;
-    rows.map(|rows| rows.concat())
-        .map_err(|error| error.to_string())
 }
 
 fn random_text(rng: &mut Rng) -> String {
@@ -367,8 +298,9 @@ async fn word_index_loses_the_words_of_a_deleted_actor() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn word_index_does_not_disturb_pyiceberg_and_duckdb() {
+async fn word_index_and_derived_columns_do_not_disturb_pyiceberg_and_duckdb() {
     let table = Table::numbered(ROWS).await;
+    assert_eq!(table.derived().await.len(), 2);
     let filters = [
         ["log_message", "Request req300 failed"],
         ["error_message", "always the same"],
