@@ -198,8 +198,8 @@ test("services: error rate, the change since last week, the map and operations",
   const spans = "event_type = 'trace' AND service_name = 'payments' AND event_name = 'Charge'";
   const rate = (await stored(`${spans} AND outcome = 'error'`)) / (await stored(spans));
   const cells = await page.locator("tr", { hasText: "payments" }).locator("td").allTextContents();
-  assert.equal(cells[3], `${Number((100 * rate).toFixed(1))}%new`);
-  assert.match(cells[6], / s[\d.]+×/);
+  assert.equal(cells[4], `${Number((100 * rate).toFixed(1))}%new`);
+  assert.match(cells[7], / s[\d.]+×/);
   assert.match(
     (await page.locator(".flow title").allTextContents()).join(),
     new RegExp(`checkout → payments: ${await stored("event_name = 'Charge'")} calls`),
