@@ -3,7 +3,6 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import { after, test } from "node:test";
-import { merge } from "../../console/views/dashboards/model.js";
 import { click, drag, idle, listLength, param, press, settled, startBrowser } from "./support/browser.mjs";
 import { hover, lastValues, pick, pointOf, tooltip, values } from "./support/charts.mjs";
 import { ago, choose, EVENTS, LOGS, panelRequests, show, tile } from "./support/dashboards.mjs";
@@ -176,27 +175,7 @@ test("a link with a malformed panel, or to no dashboard, says so", async () => {
   }
 });
 
-test("a partial result replaces the newest points, drops the oldest, and needs the ones between", () => {
-  /** @param {number} from_ms @param {Record<string, number[]>} times @param {number} value */
-  const data = (from_ms, times, value) => ({
-    ...{ from_ms, to_ms: from_ms + 40, step_ms: 10, columns: [], events: "", warnings: [] },
-    series: Object.entries(times).map(([name, all]) => ({
-      labels: { name },
-      events: "",
-      points: all.map((time) => /** @type {[number, number]} */ ([time, value])),
-    })),
-  });
-  const known = data(0, { stays: [0, 10, 20, 30], old: [0], gone: [30] }, 1);
-  const fresh = { ...data(15, { stays: [30, 40], added: [50] }, 2), partial_from_ms: 25 };
-  assert.deepEqual(
-    merge(known, fresh)?.series.map(({ labels, points }) => `${labels.name} ${points.join(" ")}`),
-    ["stays 10,1 20,1 30,2 40,2", "added 50,2"],
-  );
-  for (const other of [undefined, { ...known, step_ms: 5 }, { ...known, to_ms: 20 }])
-    assert.equal(merge(other, fresh), undefined);
-});
-
-test("a refresh merges the newest points and keeps focus and order; late events come with a complete one", async () => {
+test("a refresh has late events too, and keeps focus and order", async () => {
   await page.clock.install();
   const panels = [
     { title: "chart", query: LOGS, display: "bars" },
@@ -214,8 +193,6 @@ test("a refresh merges the newest points and keeps focus and order; late events 
   await eventually(async () => assert.deepEqual(await links("table"), ["3", "22"]));
   assert.equal(await page.locator(":focus").textContent(), "22");
   assert(await canvas?.evaluate((element) => element.isConnected));
-  await eventually(async () => assert.deepEqual(await sums("chart"), { cart: 3, pay: 12 }));
-  await page.clock.fastForward("05:00");
   await eventually(async () => assert.deepEqual(await sums("chart"), { cart: 3, pay: 22 }));
   await send("later", ago(40));
   await press(page, "Refresh");

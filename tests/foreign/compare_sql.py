@@ -276,8 +276,8 @@ def query(url: str, sql: str) -> list[Row]:
         return [("failed", str(error))]
 
 
-def load(url: str, tier: str, events: list[dict[str, Any]]) -> None:
-    post(f"{url}/v1/native", [{name: value for name, value in event.items() if value is not None} for event in events])
+def load(url: str, tier: str, events: list[dict[str, Any]], known: int = 0) -> None:
+    post(f"{url}/v1/native", [{name: value for name, value in event.items() if value is not None} for event in events[known:]])
     deadline = time.monotonic() + 60
     while (found := query(url, "SELECT _tier, count(*) FROM events GROUP BY 1")) != [(tier, len(events))]:
         assert time.monotonic() < deadline, found
@@ -295,25 +295,34 @@ def reference(events: list[dict[str, Any]]) -> Any:
     return duck
 
 
-def main(hot: str, lake: str, seed: int, count: int) -> int:
-    events, tiers = make_events(random.Random(0)), {"hot": hot, "lake": lake}
-    for tier, url in tiers.items():
-        load(url, tier, events)
-    duck, grammar = reference(events), Grammar(random.Random(seed))
-    different = with_rows = 0
-    statements = [grammar.statement() for _ in range(count)] + [grammar.fast_path() for _ in range(count // 5)]
-    count = len(statements)
+def compare(urls: list[tuple[str, str]], events: list[dict[str, Any]], statements: list[str]) -> bool:
+    duck, different, with_rows = reference(events), 0, 0
     for sql in statements:
         expected = rows_of(duck.execute(sql).to_arrow_table())
         with_rows += bool(expected)
-        for tier, url in tiers.items():
+        for name, url in urls:
             if (rows := query(url, sql)) != expected:
                 different += 1
-                print(f"{tier}: {sql}\n  {len(rows)} rows, expected {len(expected)}")
+                print(f"{name}: {sql}\n  {len(rows)} rows, expected {len(expected)}")
                 print(f"  extra {[r for r in rows if r not in expected][:3]}, missing {[r for r in expected if r not in rows][:3]}")
                 break
-    print(f"seed {seed}: {different} of {count} statements differ; {with_rows} have rows")
-    return int(different > 0 or with_rows < count / 2)
+    print(f"{different} of {len(statements)} statements differ; {with_rows} have rows")
+    return different == 0 and with_rows >= len(statements) / 2
+
+
+def main(hot: str, lake: str, seed: int, count: int) -> int:
+    events, tiers = make_events(random.Random(0)), [("hot", hot), ("lake", lake)]
+    for tier, url in tiers:
+        load(url, tier, events)
+    grammar = Grammar(random.Random(seed))
+    statements = [grammar.statement() for _ in range(count)] + [grammar.fast_path() for _ in range(count // 5)]
+    print(f"seed {seed}")
+    agrees = compare(tiers, events, statements)
+    # The aggregates now have cached states, which late events must not make wrong.
+    late = [event | {"id": f"late-{event['id']}"} for event in make_events(random.Random(1))[35:45]]
+    load(lake, "lake", events + late, len(events))
+    aggregates = [sql for sql in statements if "GROUP BY" in sql or "count(" in sql]
+    return int(not (compare([("late", lake), ("cached", lake)], events + late, aggregates) and agrees))
 
 
 if __name__ == "__main__":

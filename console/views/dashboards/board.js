@@ -10,14 +10,8 @@ import { Tile } from "./tile.js";
  * @typedef {object} Source
  * @property {string} key another one makes all results outdated
  * @property {() => Inputs} read
- * @property {boolean} slides whether the range has a fixed length and ends now
  * @property {number} refreshMs 0 for never
  */
-
-/** A refresh reads this much of the known time again, for events that arrive late. */
-const LATE_MS = 120_000;
-/** After this time it reads everything, for events that are later still. */
-const COMPLETE_MS = 300_000;
 
 /** @param {Panel} panel */
 const requestOf = ({ query, display, range, thresholds, releases, unit }) => ({
@@ -39,7 +33,6 @@ export class Board {
   /** Those of the last refresh, so that a new panel has the range of the others. @type {Inputs | undefined} */
   #inputs;
   #loading = new AbortController();
-  #completeAt = 0;
   /** When the last request ended; never while one runs. */
   #endedAt = Infinity;
   #signal;
@@ -78,7 +71,7 @@ export class Board {
       this.element,
       this.tiles.map(({ element }) => element),
     );
-    if (source.key !== this.#source?.key) [this.#inputs, this.#completeAt] = [undefined, Date.now()];
+    if (source.key !== this.#source?.key) this.#inputs = undefined;
     this.#source = source;
     const outdated = this.tiles.filter((tile) => tile.key !== this.#keyOf(tile));
     for (const tile of this.tiles) tile.element.ariaBusy = `${outdated.includes(tile)}`;
@@ -89,15 +82,12 @@ export class Board {
   #keyOf = (tile) => JSON.stringify([this.#source?.key, requestOf(tile.panel)]);
 
   #refresh() {
-    const ends = this.tiles.flatMap((tile) => (tile.key === this.#keyOf(tile) && tile.data?.to_ms) || []);
-    const isPartial = this.#source?.slides && ends.length > 0 && Date.now() - this.#completeAt < COMPLETE_MS;
-    if (!isPartial) this.#completeAt = Date.now();
     this.#inputs = undefined;
-    this.#load(this.tiles, isPartial ? Math.min(...ends) - LATE_MS : undefined);
+    this.#load(this.tiles);
   }
 
-  /** @param {Tile[]} tiles @param {number} [knownUntil] @returns {Promise<void>} */
-  async #load(tiles, knownUntil) {
+  /** @param {Tile[]} tiles @returns {Promise<void>} */
+  async #load(tiles) {
     this.#loading.abort();
     this.#loading = new AbortController();
     this.#endedAt = Infinity;
@@ -106,13 +96,13 @@ export class Board {
     const panels = tiles.map(({ panel }) => requestOf(panel));
     try {
       this.#inputs ??= /** @type {Source} */ (this.#source).read();
-      for await (const result of runPanels(panels, { ...this.#inputs, knownUntil }, signal)) {
+      for await (const result of runPanels(panels, this.#inputs, signal)) {
         const tile = tiles[result.index];
-        if (keys[result.index] !== this.#keyOf(tile) || tile.receive(keys[result.index], result)) waiting.delete(tile);
+        if (keys[result.index] === this.#keyOf(tile)) tile.receive(keys[result.index], result);
+        waiting.delete(tile);
       }
       this.failure.hidden = true;
       this.failure.replaceChildren();
-      if (waiting.size > 0 && !signal.aborted) return this.#load([...waiting]);
     } catch (error) {
       if (signal.aborted) return;
       this.#fail(error, waiting);

@@ -49,7 +49,6 @@ export class Controls {
     return {
       key: JSON.stringify([rangeKey(), last, values, refreshes]),
       read: () => ({ range: currentRange(last), variables: values }),
-      slides: !param("from"),
       refreshMs: every === "off" ? 0 : Math.max(REFRESH_MS_MIN, spanMs(every)),
     };
   }

@@ -13,7 +13,6 @@ import { DAY } from "../../lib/time.js";
  * @property {number} from_ms
  * @property {number} to_ms
  * @property {number} step_ms 0 if each series has one value
- * @property {number} [partial_from_ms] earlier points are left out
  * @property {Series[]} series
  * @property {Row[]} [rows]
  * @property {string[]} columns
@@ -79,25 +78,3 @@ export const withoutEmpty = (members) =>
   /** @type {T} */ (
     Object.fromEntries(Object.entries(members).filter(([, value]) => value !== undefined && value.length !== 0))
   );
-
-/**
- * Completes a partial result with the earlier points that are still in its range. Returns nothing if they are not known.
- * @param {Data | undefined} known @param {Data} fresh @returns {Data | undefined}
- */
-export function merge(known, fresh) {
-  const cut = fresh.partial_from_ms;
-  if (cut === undefined) return fresh;
-  if (!known || known.step_ms !== fresh.step_ms || known.to_ms < cut) return undefined;
-  /** @type {Map<string, Series>} */
-  const all = new Map();
-  for (const series of known.series) {
-    const points = series.points.filter(([time]) => time < cut && time + fresh.step_ms > fresh.from_ms);
-    all.set(JSON.stringify(series.labels), { ...series, points });
-  }
-  for (const series of fresh.series) {
-    const key = JSON.stringify(series.labels);
-    all.set(key, { ...series, points: [...(all.get(key)?.points ?? []), ...series.points] });
-  }
-  const series = [...all.values()].filter(({ points }) => points.length > 0);
-  return { ...fresh, series, warnings: [...new Set([...known.warnings, ...fresh.warnings])] };
-}

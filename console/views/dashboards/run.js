@@ -4,15 +4,15 @@ import { lines } from "../../lib/stream.js";
 import { bounds, zoneName } from "../../lib/time.js";
 
 /** @import { Data, Panel } from "./model.js" */
-/** @typedef {{ range: import("../../lib/time.js").Range, variables?: Record<string, string>, knownUntil?: number }} Inputs */
+/** @typedef {{ range: import("../../lib/time.js").Range, variables?: Record<string, string> }} Inputs */
 
 /**
  * Yields each result as it arrives.
  * @param {Panel[]} panels @param {Inputs} inputs @param {AbortSignal} signal
  * @returns {AsyncGenerator<{ index: number, data?: Data, error?: string }>}
  */
-export async function* runPanels(panels, { range, variables, knownUntil }, signal) {
-  const body = { panels, ...bounds(range), timezone: zoneName(), variables, known_until_ms: knownUntil };
+export async function* runPanels(panels, { range, variables }, signal) {
+  const body = { panels, ...bounds(range), timezone: zoneName(), variables };
   let left = panels.length;
   for await (const chunk of lines(await request("panels", { body, signal }))) {
     for (const line of chunk) {

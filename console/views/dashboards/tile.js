@@ -1,7 +1,7 @@
 /** @file A panel in its frame: the title, the menu, and the result that it has. */
 import { h, place, svg } from "../../lib/dom.js";
 import { button } from "../../ui/parts.js";
-import { merge, sizeOf, titleOf } from "./model.js";
+import { sizeOf, titleOf } from "./model.js";
 import { PanelView } from "./panel.js";
 import { eventsLink } from "./series.js";
 
@@ -50,14 +50,11 @@ export class Tile {
     this.element.classList.toggle("compact", panel.display === "number" && sizeOf(panel).width <= 6);
   }
 
-  /** Returns false for a partial result whose earlier points are missing. @param {string} key @param {{ data?: Data, error?: string }} result */
+  /** @param {string} key @param {{ data?: Data, error?: string }} result */
   receive(key, { data, error }) {
-    const whole = data && merge(key === this.key ? this.data : undefined, data);
-    if (data && !whole) return false;
-    [this.key, this.data, this.element.ariaBusy] = [key, whole, "false"];
-    if (whole) this.view.show(this.panel, whole);
+    [this.key, this.data, this.element.ariaBusy] = [key, data, "false"];
+    if (data) this.view.show(this.panel, data);
     else this.view.fail(error);
-    return true;
   }
 
   /** @param {Child[]} entries */

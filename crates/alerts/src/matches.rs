@@ -19,7 +19,7 @@ const SEARCHED_BYTES_MAX: usize = 4 << 10;
 const USUAL_LABEL_BYTES_MAX: usize = 200;
 
 /// One row or series of a result.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq, serde::Serialize, serde::Deserialize)]
 pub struct Sample {
     pub labels: Labels,
     pub value: f64,

@@ -1,5 +1,5 @@
 //! The caches of immutable files, by path: metadata, manifests, footers, Bloom filters, the rows of
-//! ids and the contents of data files.
+//! ids, the contents of data files and the states of aggregates over them.
 //!
 //! Paths contain an epoch or a UUID, so entries never become stale. Each kind has its own share of the
 //! memory, so that a large scan's footers do not evict the filters. Filters are in memory only if the
@@ -9,11 +9,14 @@ pub(crate) mod blocks;
 pub(crate) mod filter_cache;
 pub(crate) mod folder;
 pub(crate) mod lookups;
+pub(crate) mod states;
 
 use std::collections::BTreeSet;
+use std::hash::Hash;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::FutureExt as _;
 use iceberg::spec::ManifestFile;
 use moka::future::Cache as Kept;
 use moka::policy::EvictionPolicy;
@@ -25,6 +28,7 @@ use crate::cache::blocks::Blocks;
 use crate::cache::filter_cache::{FilterCache, Key};
 use crate::cache::folder::Folder;
 use crate::cache::lookups::{FoundRows, RowLookup};
+use crate::cache::states::{STATE_CACHE_BYTES_DEFAULT, States};
 use crate::format::bloom::{BLOCK_BYTES, OfColumn, OfFile};
 use crate::manifest_entry::{Entries, Entry};
 
@@ -51,6 +55,7 @@ pub(crate) struct Cache {
     pub(crate) manifests: Kept<String, Arc<Entries>>,
     pub(crate) lookups: Kept<RowLookup, FoundRows>,
     pub(crate) blocks: Blocks,
+    pub(crate) states: States,
     pub(crate) disk: Option<Arc<FilterCache>>,
     /// Permits of a KiB each for filters that are read to be put onto the disk.
     pub(crate) loads: Arc<Semaphore>,
@@ -95,6 +100,7 @@ impl Cache {
             manifests: manifests.max_capacity(5 * part).build(),
             lookups: lookups.max_capacity(part).build(),
             blocks: Blocks::new(4 * part),
+            states: States::new(STATE_CACHE_BYTES_DEFAULT),
             disk: None,
             loads: Arc::new(Semaphore::new(LOADED_KIB_MAX as usize)),
         }
@@ -122,9 +128,10 @@ impl Cache {
         self.each_folder(move |folder| folder.remove(name)).await;
     }
 
-    /// Removes the contents and the filters on disk of all other data files.
+    /// Removes the contents, the states and the filters on disk of all other data files.
     pub(crate) async fn retain(&self, paths: &[String]) {
         let kept: BTreeSet<u64> = paths.iter().map(|path| folder::name(path)).collect();
+        self.states.retain(&kept);
         self.blocks.retain(&kept).await;
         self.each_folder(move |folder| folder.retain(&kept)).await;
     }
@@ -151,6 +158,32 @@ impl Cache {
         self.manifests.run_pending_tasks().await;
         let metadata = self.metadata.weighted_size() + self.footers.weighted_size();
         metadata + self.filters.weighted_size() + self.manifests.weighted_size()
+    }
+}
+
+/// The cached value, or that of `load`. The slices of a file are opened at once, so concurrent callers
+/// share one load unless it fails.
+pub(crate) async fn shared<K, V, E: Send>(
+    kept: &Kept<K, V>,
+    key: &K,
+    load: impl Future<Output = Result<V, E>> + Send,
+) -> Result<V, E>
+where
+    K: Clone + Eq + Hash + Send + Sync + 'static,
+    V: Clone + Send + Sync + 'static,
+{
+    let (mut load, mut failure) = (load.boxed(), None);
+    let own = async {
+        (&mut load)
+            .await
+            .map_err(|error| failure = Some(error))
+            .ok()
+    };
+    let found = kept.optionally_get_with(key.clone(), own).boxed().await;
+    match (found, failure) {
+        (Some(value), _) => Ok(value),
+        (None, Some(error)) => Err(error),
+        (None, None) => load.await,
     }
 }
 

@@ -8,26 +8,26 @@ pub(crate) mod manifests;
 mod parquet;
 pub(crate) mod recent;
 mod scan_footer;
+pub(crate) mod slices;
 pub(crate) mod time_travel;
 pub(crate) mod version;
 pub(crate) mod view;
 mod words;
-
-use std::sync::Arc;
 
 use iceberg::spec::DataContentType;
 use iceberg::table::Table;
 use tokio::sync::watch;
 use watershed_schema::Column;
 
+use crate::cache::shared;
 use crate::format::encoding;
 use crate::manifest_entry::Entry;
 use crate::storage::{Files, ObjectLocation};
 use crate::table::watermark_of;
-use crate::{EventTable, FileToRead, FoundRows, Lake, LakeError, RowLookup, Watermark};
+use crate::{EventTable, FileToRead, FoundRows, Lake, LakeError, RowLookup, States, Watermark};
 
 pub use by_seq::{FileOfShard, ShardRows};
-pub use scan_footer::{ONLY_VALUE_KEY, time_bounds};
+pub use scan_footer::ONLY_VALUE_KEY;
 
 /// Which files are wanted; what is empty means all.
 #[derive(Clone, Debug, Default)]
@@ -144,17 +144,17 @@ impl Pinned {
     ///
     /// # Errors
     /// Those of `find`.
-    pub async fn rows_of<E>(
+    pub async fn rows_of<E: Send>(
         &self,
         lookup: RowLookup,
-        find: impl Future<Output = Result<FoundRows, E>>,
+        find: impl Future<Output = Result<FoundRows, E>> + Send,
     ) -> Result<FoundRows, E> {
-        let kept = &self.files.cache().lookups;
-        if let Some(rows) = kept.get(&lookup).await {
-            return Ok(rows);
-        }
-        let rows = find.await?;
-        kept.insert(lookup, Arc::clone(&rows)).await;
-        Ok(rows)
+        shared(&self.files.cache().lookups, &lookup, find).await
+    }
+
+    /// The cached states of aggregates.
+    #[must_use]
+    pub fn states(&self) -> &States {
+        &self.files.cache().states
     }
 }

@@ -98,6 +98,12 @@ impl FileStatistics {
         self.numbers[NUMBERS.iter().position(|kept| *kept == column)?]
     }
 
+    /// The first and the last `timestamp`, if every row has one.
+    #[must_use]
+    pub fn times_us(&self) -> Option<(i64, i64)> {
+        (self.range(Column::Timestamp)).filter(|_| self.nulls(Column::Timestamp) == Nulls::None)
+    }
+
     /// Inclusive bounds of a string column.
     pub(crate) fn text_range(&self, column: Column) -> Option<(&str, &str)> {
         let bounds = self.text_bounds(column)?;

@@ -108,6 +108,13 @@ impl Files {
         self
     }
 
+    /// The same files, with this much memory for the states of aggregates.
+    #[must_use]
+    pub fn with_state_cache(mut self, bytes_max: usize) -> Self {
+        self.cache.states = crate::States::new(bytes_max);
+        self
+    }
+
     /// The same files, those of all buckets by way of another store.
     #[must_use]
     pub fn with_buckets(mut self, store: Arc<dyn ObjectStore>) -> Self {
@@ -161,6 +168,7 @@ impl Files {
     #[must_use]
     pub fn with_row_group_rows(mut self, rows_max: usize) -> Self {
         self.layout.group_rows_max = rows_max.max(1);
+        self.layout.slice_rows_min = (rows_max / 2).max(1);
         self
     }
 

@@ -43,6 +43,8 @@ pub(crate) use units::{DurationSetting, SizeSetting};
 pub(crate) use visitors::VisitorsConfig;
 
 const ENV_PREFIX: &str = "WATERSHED_";
+/// Release 0.1.2 has these, so a setting may name them.
+const REMOVED_OPTIMIZATIONS: [&str; 2] = ["manifest_counts", "time_buckets"];
 /// Read by the command line and other clients, not by the server.
 const ENV_OF_CLIENT: [&str; 11] = [
     "ca_file",
@@ -411,8 +413,9 @@ impl Config {
     }
 
     pub(crate) fn optimizations_off(&self) -> Result<Vec<Optimization>, ConfigError> {
-        let parsed = self.disabled_optimizations.iter().map(|name| name.parse());
-        parsed
+        (self.disabled_optimizations.iter())
+            .filter(|name| !REMOVED_OPTIMIZATIONS.contains(&name.as_str()))
+            .map(|name| name.parse())
             .collect::<Result<_, UnknownOptimization>>()
             .or_else(|unknown| range("disabled_optimizations", &unknown.to_string()))
     }

@@ -152,6 +152,7 @@ async fn run(
         never = restarted("health", || lifecycle::watch(&node, &health)) => match never {},
         never = restarted("contact", || lifecycle::watch_contact(&node, &streams)) => match never {},
         never = restarted("rules", || service.run_rules()) => match never {},
+        never = restarted("states", || engine.keep_states_ready()) => match never {},
         never = restarted("control-copy", || async { copier.lock().await.run().await }) => match never {},
         gone = essential("data-folder", folder.watch(&node, lake.as_deref())) => Err(gone),
         failed = failed() => Err(failed),

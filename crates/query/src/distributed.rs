@@ -5,15 +5,16 @@
 //! the plan into [`stages`], each of which has one task on every worker, itself included. The library
 //! sends the stages, starts the tasks and moves their rows. The other modules carry our checks:
 //!
-//! * [`operators`], [`functions`]: the allowlists of what may travel, and its encoding
+//! * [`operators`], [`crate::codec`]: the allowlists of what may travel, and its encoding
 //! * [`fragment`]: hides a stage from the library's own encoding
 //! * [`shares`]: the files and hot ranges of each worker
 //! * [`coordinator`], [`worker`], [`messages`]: tenant, limits, progress, failures and cancellation
 //! * [`tasks`], [`transport`]: the library's service and clients, within the scope of one query
+//! * [`errands`]: whole requests that one other node answers
 
 mod coordinator;
+mod errands;
 mod fragment;
-mod functions;
 mod messages;
 mod operators;
 mod shares;
@@ -32,7 +33,7 @@ use watershed_schema::{NodeId, TenantId};
 use crate::nodes::Distribution;
 use crate::runtime::{self, Scope};
 use crate::session::Executable;
-use crate::{Engine, Optimization};
+use crate::{Engine, Optimization, states};
 use coordinator::Coordinator;
 use stages::Stages;
 
@@ -61,7 +62,7 @@ impl Engine {
                 mut stages,
             }) = self.propose(tenant, &plan)?
             else {
-                return plan.execute();
+                return self.execute_here(plan);
             };
             let coordinator =
                 Coordinator::begin(self, distribution, tenant, &nodes, &stages, &plan.context)
@@ -69,13 +70,19 @@ impl Engine {
             let Some(coordinator) =
                 coordinator.filter(|_| runtime::applies(Optimization::Distribution))
             else {
-                return plan.execute();
+                return self.execute_here(plan);
             };
             if coordinator.workers() < nodes.len() {
                 stages = Stages::of(self, tenant, &plan, coordinator.workers())?;
             }
             coordinator.run(stages, &plan.context).await
         })
+    }
+
+    /// Starts a plan on this node alone.
+    pub(crate) fn execute_here(&self, mut query: Executable) -> Result<SendableRecordBatchStream> {
+        query.plan = states::apply(query.plan, &query.context, Some(&self.in_use))?;
+        query.execute()
     }
 
     /// The stages of a plan as text, if it would be distributed.

@@ -18,6 +18,7 @@ use crate::persons::LinkCache;
 use crate::runtime::disk::Disk;
 use crate::runtime::{Overflow, cores};
 use crate::series_cache::{MetricSettings, SeriesCache};
+use crate::states::InUse;
 use crate::{Frame, HotTier, Optimization, Progress, SpillSettings, SpillUsage, postgres};
 
 pub(crate) use running::start_for;
@@ -48,6 +49,7 @@ pub struct Engine {
     pub(crate) allowances: Allowances,
     pub(crate) link_cache: Arc<LinkCache>,
     pub(crate) series_cache: Arc<SeriesCache>,
+    pub(crate) in_use: Arc<InUse>,
     /// Updated by analytics as they run.
     pub(crate) progress: Progress,
     pub(crate) concurrency: usize,
@@ -79,6 +81,7 @@ impl Engine {
             allowances: Allowances::default(),
             link_cache: Arc::new(LinkCache::new(Placeholders::default(), usize::MAX)),
             series_cache: Arc::new(SeriesCache::new(MetricSettings::default())),
+            in_use: Arc::default(),
             progress: Progress::default(),
             concurrency,
             slots: Arc::new(Semaphore::new(concurrency)),

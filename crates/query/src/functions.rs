@@ -88,6 +88,7 @@ pub(crate) fn session(state: SessionStateBuilder) -> SessionContext {
         session.register_udf(function.as_ref().clone());
     }
     session.register_udf(has_word::function());
+    session.register_udf(spans::duration_bucket());
     session.register_udf(json_get::has::JsonHas::default().into());
     session.register_udaf(value_counts::function());
     for function in spans::aggregates() {

@@ -16,7 +16,9 @@
 //! below the watermark come from the lake, all others from the hot tier. Both scans return the
 //! tenant's rows alone, before any expression of the statement is evaluated.
 
+mod ahead;
 pub mod analysis;
+mod codec;
 mod computed;
 mod condition;
 mod distributed;
@@ -48,6 +50,7 @@ mod series_cache;
 mod session;
 mod spill;
 mod sql;
+mod states;
 mod upstream;
 
 pub use analysis::json_paths::JsonPathsRequest;
@@ -55,7 +58,7 @@ pub use analysis::range::time_bounds;
 pub use condition::Condition;
 pub use engine::{Engine, Limits};
 pub use error::{ErrorKind, QueryError, SearchIncomplete};
-pub use frame::{Frame, is_by_bucket};
+pub use frame::Frame;
 pub use functions::function_names;
 pub use history::{History, HistoryStep};
 pub use hot::{
@@ -64,7 +67,7 @@ pub use hot::{
 pub use live::{LiveLimits, LiveQuery, Windows};
 pub use lookup::Lookup;
 pub use metrics::{Charged, Listing, PromQuery};
-pub use nodes::{Connection, DistributionCounts, DistributionSettings, Duplex, Nodes};
+pub use nodes::{Connection, DistributionCounts, DistributionSettings, Duplex, Errand, Nodes};
 pub use optimization::{Optimization, UnknownOptimization};
 pub use progress::Progress;
 pub use runtime::disk::{SpillSettings, SpillUsage};

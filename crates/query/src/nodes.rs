@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use watershed_schema::{NodeId, ShardId};
 
 /// Bytes in both directions.
@@ -60,6 +60,12 @@ pub struct DistributionCounts {
     pub assigned_bytes: u64,
 }
 
+/// A request of another node. Dropping it declines.
+pub struct Errand {
+    pub(crate) request: Vec<u8>,
+    pub(crate) response: oneshot::Sender<Vec<u8>>,
+}
+
 /// The state that the distributed queries of a node share.
 pub(crate) struct Distribution {
     pub(crate) settings: DistributionSettings,
@@ -71,6 +77,8 @@ pub(crate) struct Distribution {
     /// For each query that this node works on, the receiver of its connections.
     pub(crate) queries: Mutex<HashMap<u128, mpsc::Sender<Connection>>>,
     pub(crate) counts: Mutex<DistributionCounts>,
+    /// The receiver of errands, if this node takes any.
+    pub(crate) errands: Mutex<Option<mpsc::Sender<Errand>>>,
 }
 
 impl Distribution {
@@ -81,6 +89,7 @@ impl Distribution {
             slots: Arc::new(Semaphore::new(concurrency)),
             queries: Mutex::default(),
             counts: Mutex::default(),
+            errands: Mutex::default(),
         }
     }
 }

@@ -6,4 +6,3 @@ pub(crate) mod operands;
 mod row_hashes;
 pub(crate) mod single_phase;
 pub(crate) mod substring;
-mod time_buckets;

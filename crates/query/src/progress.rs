@@ -1,8 +1,10 @@
 //! The progress of a query: counters of planned and completed reads.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use watershed_lake::FileToRead;
 use watershed_schema::proto;
 
 /// Counts of one query. Cheap to clone.
@@ -91,8 +93,13 @@ impl Progress {
             .fetch_add(events, Ordering::Relaxed);
     }
 
-    /// A part of a file was read, `is_last` of them that with its end.
-    pub(crate) fn read_part(&self, events: u64, is_last: bool) {
+    /// Some bytes of a file were read. The offsets of rows are unknown; parts add up to all rows.
+    pub(crate) fn read_bytes(&self, file: &FileToRead, bytes: &Range<u64>) {
+        let before = |byte: u64| file.rows * byte.min(file.size) / file.size.max(1);
+        let (events, is_last) = (
+            before(bytes.end) - before(bytes.start),
+            bytes.end >= file.size,
+        );
         self.0
             .lake_files
             .read

@@ -41,11 +41,13 @@ pub fn statement(
 ) -> Result<String, QueryError> {
     let (from_ms, to_ms, step_ms) = (frame.from_us / 1000, frame.to_us / 1000, frame.step_ms);
     let (start_us, width_ms) = match times {
-        Times::Whole => (frame.from_us + 1, to_ms - from_ms + 2),
-        Times::Buckets => (0, step_ms),
+        Times::Whole | Times::Buckets => (0, step_ms),
         Times::Windows(window_ms) => (frame.from_us + 1, common_divisor(step_ms, window_ms)),
     };
-    let bucket = |micros: &str| format!("({micros} - ({start_us})) / {width_ms}000 AS bucket");
+    let bucket = |micros: &str| match times {
+        Times::Whole => "CAST(0 AS BIGINT) AS bucket".to_owned(),
+        _ => format!("({micros} - ({start_us})) / {width_ms}000 AS bucket"),
+    };
     let keys = by
         .iter()
         .map(|name| search_field(name))

@@ -3,6 +3,7 @@
 //! One scan makes [`Tallies`] of them. The command line runs the same statement as the server.
 
 use std::cmp::Reverse;
+use std::ops::Range;
 
 use arrow::error::ArrowError;
 use schemars::JsonSchema;
@@ -68,7 +69,7 @@ pub fn sql(scope: &Scope) -> String {
     format!(
         "SELECT _requests({group}, (CAST(timestamp AS BIGINT) - ({})) / {}, duration_ms, is_error, \
          {REQUESTS}, sample_weight) AS tallies FROM events WHERE {}",
-        steps.first_us,
+        steps.origin_us(),
         steps.step_us,
         scope.condition()
     )
@@ -92,6 +93,16 @@ impl Steps {
             step_us,
             count: (scope.to_us - first_us) / step_us + 1,
         }
+    }
+
+    /// The start of step 0. It does not move with the range, so cached states stay of use.
+    fn origin_us(&self) -> i64 {
+        self.first_us.min(0)
+    }
+
+    fn numbers(&self) -> Range<i64> {
+        let first = (self.first_us - self.origin_us()) / self.step_us;
+        first..first + self.count
     }
 }
 
@@ -117,7 +128,7 @@ impl Report {
         let groups_omitted = groups.len().saturating_sub(GROUPS_MAX);
         let groups = groups.into_iter().take(GROUPS_MAX).map(|(key, tally)| {
             let [name, namespace, environment] = key;
-            let trend = (0..steps.count).map(|step| tally.of_step(step));
+            let trend = steps.numbers().map(|step| tally.of_step(step));
             Group {
                 name: name.unwrap_or_default(),
                 // The column repeats the environment for a service without a namespace.
@@ -127,8 +138,8 @@ impl Report {
                 figures: tally.figures(scope.to_us - scope.from_us),
             }
         });
-        let series = (0..steps.count).map(|bucket| {
-            let at_us = steps.first_us + bucket * steps.step_us;
+        let series = steps.numbers().map(|bucket| {
+            let at_us = steps.origin_us() + bucket * steps.step_us;
             let covered_us = (at_us + steps.step_us).min(scope.to_us) - at_us.max(scope.from_us);
             Point {
                 at: time(at_us),

@@ -14,10 +14,8 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 use watershed_access::{Access, Caller, Refusal};
 use watershed_memory::{Purpose, request};
-use watershed_panels::{
-    Display, Labels, Measure, PANELS_MAX, Panel, QueryKind, check_variable, panel_list,
-};
-use watershed_query::{Frame, is_by_bucket};
+use watershed_panels::{Display, Labels, PANELS_MAX, Panel, QueryKind, check_variable, panel_list};
+use watershed_query::Frame;
 use watershed_reports::measures;
 
 use crate::objects::mistake;
@@ -56,7 +54,7 @@ pub struct PanelsRequest {
     timezone: String,
     /// The values of up to 16 variables, which queries use as `$name`.
     variables: Labels,
-    /// The client has the points before this time, so a chart may leave them out.
+    /// Accepted and ignored: results are always complete.
     known_until_ms: Option<i64>,
 }
 
@@ -79,9 +77,6 @@ struct Data {
     to_ms: i64,
     /// 0 if each series has one value for the whole range.
     step_ms: i64,
-    /// The series have only the points from this time on.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    partial_from_ms: Option<i64>,
     series: Vec<Series>,
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<Vec<serde_json::Map<String, Value>>>")]
@@ -226,15 +221,6 @@ impl Service {
             (Display::Heatmap, QueryKind::Search) if panel.query.by.is_empty() => Shape::Durations,
             _ => Shape::OverTime,
         };
-        let is_divisible = match kind {
-            QueryKind::Sql(sql) => is_by_bucket(sql),
-            QueryKind::Funnel(_) | QueryKind::Cohort(_) => false,
-            // Later reports change earlier buckets.
-            QueryKind::Measure(measure) => {
-                measure != Measure::Exceptions && measure.vital().is_none()
-            }
-            _ => true,
-        };
         if panel.releases && shape == Shape::OverTime {
             let sql = measures::releases(panel.query.search(), &frame.variables);
             let sql = sql.map_err(|error| Refusal::Invalid(error.to_string()))?;
@@ -245,14 +231,6 @@ impl Service {
         }
         if matches!(shape, Shape::Single | Shape::Totals) {
             frame.step_ms = length_ms;
-        } else if is_divisible {
-            // The bucket that has this time is read again. Days and months differ in length.
-            let width_ms = series::width_ms(&kind, &frame);
-            let cut_ms = request
-                .known_until_ms
-                .map(|ms| ms.min(data.to_ms).saturating_sub(width_ms + width_ms / 10));
-            data.partial_from_ms = cut_ms.filter(|ms| *ms > data.from_ms);
-            frame.from_us = data.partial_from_ms.map_or(from_us, |ms| ms * 1000 - 1);
         }
         let found = self
             .series_of(
@@ -268,9 +246,6 @@ impl Service {
         data.keep_largest(found.series_left_out);
         for series in &mut data.series {
             request::check()?;
-            series
-                .points
-                .retain(|(ms, _)| data.partial_from_ms.is_none_or(|cut| *ms >= cut));
             series.events = panel
                 .query
                 .events(&kind, Some(&series.labels), &frame.variables);

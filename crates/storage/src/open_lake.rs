@@ -45,6 +45,7 @@ pub async fn connect_lake(config: &Settings, folder: &DataFolder) -> anyhow::Res
     };
     let mut files = Files::new(config.lake.buckets.clone())
         .with_cache(config.lake.cache_bytes)
+        .with_state_cache(config.lake.state_cache_bytes)
         .with_data_cache(disk(cache.join("data"), config.lake.data_cache_bytes))
         .with_filter_cache(disk(cache, config.lake.disk_cache_bytes))
         .with_coarsest_partition(config.lake.coarsest_partition);

@@ -36,6 +36,7 @@ pub struct LakeSettings {
     pub cache_bytes: usize,
     pub disk_cache_bytes: usize,
     pub data_cache_bytes: usize,
+    pub state_cache_bytes: usize,
 }
 
 /// Which catalog a node opens.

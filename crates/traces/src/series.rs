@@ -4,7 +4,6 @@ use arrow::array::{Array as _, AsArray as _};
 use arrow::datatypes::{Float64Type, Int64Type};
 
 use crate::map::{Sample, Via};
-use crate::scope::{span_kind, span_weight};
 use crate::tallies::text;
 use crate::{Scope, Table};
 
@@ -88,76 +87,87 @@ pub struct Observed<'a> {
     pub sum_s: f64,
 }
 
+/// The start of step 0, and the number of the step that ends with the scope. A range that moves by
+/// whole steps keeps its numbers, and so its cached states.
+fn numbering(scope: &Scope, step_us: i64) -> (i64, i64) {
+    let end_us = scope.to_us + 1;
+    let count = (end_us / step_us).max((scope.to_us - scope.from_us) / step_us + 1);
+    (end_us - count * step_us, count - 1)
+}
+
 impl Family {
-    /// The statement for [`Family::operations`]. Grouping in SQL would take three times as long.
+    /// The statement for [`Family::operations`], for the wanted ones of [`KINDS`]. Its rows may be
+    /// those of the partial aggregate.
     #[must_use]
-    pub fn operations_sql(&self, scope: &Scope) -> String {
-        let duration = if self.is_histogram {
-            "duration_ms"
-        } else {
-            "CAST(0 AS DOUBLE)"
+    pub fn operations_sql(
+        &self,
+        scope: &Scope,
+        kinds: [bool; KINDS.len()],
+        step_us: i64,
+    ) -> String {
+        let mut conditions = vec![scope.condition()];
+        if self.subject == Subject::Requests {
+            conditions.push("is_request AND service_name IS NOT NULL".to_owned());
+        }
+        let unwanted = (0..KINDS.len()).filter(|kind| !kinds[*kind]);
+        let unwanted = Vec::from_iter(unwanted.map(|kind| kind.to_string())).join(", ");
+        conditions.extend(
+            (!unwanted.is_empty()).then(|| format!("_span_kind(data) NOT IN ({unwanted})")),
+        );
+        // An infinite duration minus itself is NaN, and adds nothing.
+        let (bucket, sum_ms) = match self.is_histogram {
+            true => (
+                "_duration_bucket(duration_ms)",
+                ", sum(sample_weight * nanvl(duration_ms - duration_ms + duration_ms, 0))",
+            ),
+            false => ("0", ""),
         };
-        let requests = match self.subject {
-            Subject::Requests => " AND is_request AND service_name IS NOT NULL",
-            _ => "",
-        };
+        // One number is grouped faster than five.
+        let keys = format!(
+            "service_name, event_name, (((CAST(timestamp AS BIGINT) - ({})) / {step_us}) << 9) \
+             | (_span_kind(data) << 6) | (CAST(is_error AS BIGINT) << 5) \
+             | (CAST((status_code = 1) IS TRUE AS BIGINT) << 4) | {bucket}",
+            numbering(scope, step_us).0
+        );
         format!(
-            "SELECT service_name, event_name, data, is_error, status_code, \
-             CAST(timestamp AS BIGINT) AS start_us, {duration} AS ms FROM events WHERE {}{requests}",
-            scope.condition()
+            "SELECT {keys}, sum(sample_weight){sum_ms} FROM events WHERE {} GROUP BY 1, 2, 3",
+            conditions.join(" AND ")
         )
     }
 
-    /// Reads a part of the result of [`Family::operations_sql`], for the wanted ones of [`KINDS`].
+    /// Reads a part of the result of [`Family::operations_sql`].
     pub fn operations(
-        (table, kinds): (&Table, [bool; KINDS.len()]),
+        &self,
+        table: &Table,
         scope: &Scope,
         step_us: i64,
         mut take: impl FnMut(Observed<'_>),
     ) {
-        let bounds_ms = BOUNDS_S.map(|bound| (bound * 1000.0).round());
+        let last = numbering(scope, step_us).1;
         for batch in table.batches() {
-            let [services, names, data] = [0, 1, 2].map(|at| batch.column(at).as_string());
-            let [codes, starts] = [4, 5].map(|at| batch.column(at).as_primitive::<Int64Type>());
-            let (failures, durations) = (
-                batch.column(3).as_boolean(),
-                batch.column(6).as_primitive::<Float64Type>(),
-            );
-            for row in 0..batch.num_rows() {
-                let data = text(data, row).unwrap_or_default();
-                let kind = span_kind(data);
-                if !kinds[usize::from(kind)] {
-                    continue;
-                }
-                let weight = span_weight(data);
-                let status = match (
-                    failures.value(row),
-                    codes.is_valid(row) && codes.value(row) == 1,
-                ) {
-                    (true, _) => "STATUS_CODE_ERROR",
-                    (_, true) => "STATUS_CODE_OK",
-                    _ => "STATUS_CODE_UNSET",
+            let [services, names] = [0, 1].map(|at| batch.column(at).as_string());
+            let keys = batch.column(2).as_primitive::<Int64Type>();
+            let sums = |at| batch.column(at).as_primitive::<Float64Type>();
+            let (weights, sums_ms) = (sums(3), self.is_histogram.then(|| sums(4)));
+            for (row, key) in keys.values().iter().enumerate() {
+                let bits = |from: u8, mask: i64| usize::try_from((key >> from) & mask).unwrap_or(0);
+                let status = match bits(4, 3) {
+                    0 => "STATUS_CODE_UNSET",
+                    1 => "STATUS_CODE_OK",
+                    _ => "STATUS_CODE_ERROR",
                 };
-                let ms = if durations.is_valid(row) {
-                    durations.value(row)
-                } else {
-                    0.0
-                };
+                let sum_ms = sums_ms.filter(|sums| sums.is_valid(row));
                 take(Observed {
                     labels: &[
                         ("service", text(services, row).unwrap_or_default()),
                         ("span_name", text(names, row).unwrap_or_default()),
-                        ("span_kind", KINDS[usize::from(kind)]),
+                        ("span_kind", KINDS[bits(6, 7)]),
                         ("status_code", status),
                     ],
-                    steps_back: (scope.to_us - starts.value(row)) / step_us,
-                    bucket: bounds_ms.iter().filter(|bound| **bound < ms).count(),
-                    count: weight,
-                    sum_s: if ms.is_finite() {
-                        weight * ms / 1000.0
-                    } else {
-                        0.0
-                    },
+                    steps_back: last - (key >> 9),
+                    bucket: bits(0, 15),
+                    count: weights.value(row),
+                    sum_s: sum_ms.map_or(0.0, |sums| sums.value(row) / 1000.0),
                 });
             }
         }

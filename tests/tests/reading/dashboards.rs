@@ -170,7 +170,7 @@ fn variables_are_values_and_an_empty_one_matches_all() {
 }
 
 #[test]
-fn a_refresh_has_the_same_points_from_its_cut_on() {
+fn a_client_that_names_its_known_points_gets_all() {
     let (_dir, server) = started();
     for query in [
         json!({ "search": "" }),
@@ -185,14 +185,9 @@ fn a_refresh_has_the_same_points_from_its_cut_on() {
             query,
             json!({ "known_until_ms": NOON_MS + 5_000 }),
         );
-        let cut_ms = part["partial_from_ms"].as_i64().unwrap();
-        let mut points = whole["series"][0]["points"].as_array().unwrap().clone();
-        points.retain(|point| point[0].as_i64().unwrap() >= cut_ms);
-        assert!(
-            (NOON_MS - 120_000..=NOON_MS).contains(&cut_ms) && points.len() >= 30,
-            "{part}"
-        );
-        assert_eq!(part["series"][0]["points"], json!(points));
+        let points = whole["series"][0]["points"].as_array().unwrap();
+        assert!(points.len() >= 30, "{whole}");
+        assert_eq!(part, whole);
     }
 }
 

@@ -39,6 +39,8 @@ pub(crate) struct Layout {
     pub(crate) encodings: Encodings,
     /// Rows per row group of a merged or rewritten file.
     pub(crate) group_rows_max: usize,
+    /// The fewest rows of a slice of time. It has up to twice as many.
+    pub(crate) slice_rows_min: usize,
     /// The longest span of time that one file may cover.
     pub(crate) coarsest: Partitioning,
 }
@@ -48,6 +50,7 @@ impl Default for Layout {
         Self {
             encodings: Encodings::default(),
             group_rows_max: usize::try_from(GROUP_ROWS_MAX).unwrap_or(usize::MAX),
+            slice_rows_min: 1 << 16,
             coarsest: Partitioning::Hour,
         }
     }
@@ -159,6 +162,13 @@ pub(crate) const DERIVED_PREFIX: &str = "_derived_";
 const DERIVED_DICTIONARY_BYTES: usize = 256 << 10;
 /// Rows of a row group, Parquet's default.
 pub(crate) const GROUP_ROWS_MAX: u64 = 1 << 20;
+
+/// The end of a file of this size that has its footer and page index, if we wrote it.
+pub(crate) fn tail_bytes(size: u64) -> usize {
+    usize::try_from(size / 192)
+        .unwrap_or(usize::MAX)
+        .clamp(128 << 10, 2 << 20)
+}
 
 /// The facts about a new file that decide how it is written.
 #[derive(Clone, Copy, Debug)]

@@ -23,6 +23,7 @@ pub(crate) mod replace;
 pub(crate) mod rewrite;
 mod sample;
 mod scope;
+mod slices;
 mod source;
 pub(crate) mod summary;
 mod target;
@@ -150,17 +151,10 @@ impl EventTable {
         let (mut manifests, has_more_manifests) = manifests::to_merge(&pinned.table, &all);
         let ((finest, coarsest), limits) = (self.spans(&pinned.table)?, round.limits);
         let now_us = chrono::Utc::now().timestamp_micros();
-        let CompactionLimits {
-            target_bytes,
-            decoded_bytes_max,
-            ..
-        } = limits;
+        let (target_bytes, decoded_bytes_max) = (limits.target_bytes, limits.decoded_bytes_max);
+        let (from, to) = (finest.as_str(), coarsest.as_str());
         let mark = Mark {
-            rule: format!(
-                "{} {} {target_bytes} {decoded_bytes_max}",
-                finest.as_str(),
-                coarsest.as_str()
-            ),
+            rule: format!("{from} {to} {target_bytes} {decoded_bytes_max} v2"),
             sequence: *progress.horizon.get_or_insert(pinned.sequence()),
             at_us: now_us,
         };
@@ -170,13 +164,17 @@ impl EventTable {
             mark.property(&pinned.table, JOB)?,
             round.workers.available(),
         );
-        let pick = |files| {
-            let partitions = place::placed(files, coarsest, limits.target_bytes, now_us);
-            pick::round(partitions, limits, nodes.len())
+        let pick = |files: &[_]| {
+            let placed = || place::placed(files.to_vec(), coarsest, limits.target_bytes, now_us);
+            [pick::round, pick::outdated].map(|pick| pick(placed(), limits, nodes.len()))
         };
-        let groups = pick(scope.files.clone());
+        let [mut groups, outdated] = pick(&scope.files);
+        let is_current = outdated.is_empty();
+        if groups.is_empty() && !std::mem::replace(&mut progress.has_upgraded, true) {
+            groups = outdated;
+        }
         if groups.is_empty() && manifests.is_empty() {
-            if scope.past_files > ENTRIES_WORTH_A_MARK {
+            if is_current && scope.past_files > ENTRIES_WORTH_A_MARK {
                 round.in_turn(self.store_mark(&pinned.table, mark)).await?;
             }
             return Ok(None);
@@ -219,7 +217,8 @@ impl EventTable {
                 .files
                 .extend(place::classified(&Entry::of(file, spec), spec, finest));
         }
-        let has_more = has_more_manifests || !pick(scope.files).is_empty();
+        let [is_merged, is_current] = pick(&scope.files).map(|groups| groups.is_empty());
+        let has_more = has_more_manifests || !is_merged || !(is_current || progress.has_upgraded);
         scope
             .listed
             .retain(|(_, entries)| live::lists_any(&entries.live, &replaced));
@@ -234,7 +233,7 @@ impl EventTable {
                 replaced,
                 added,
                 erased: None,
-                mark: (!has_more).then_some(mark),
+                mark: (is_current && !has_more).then_some(mark),
             };
             Box::pin(replacement.commit(self, round)).await?;
         }

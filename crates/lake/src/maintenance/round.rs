@@ -73,6 +73,8 @@ pub(crate) struct TableProgress {
     /// The sequence number after which archived files wait for the next compaction.
     pub(crate) horizon: Option<i64>,
     pub(crate) is_compacted: bool,
+    /// Whether the job has had its one round for the files of earlier releases.
+    pub(crate) has_upgraded: bool,
     pub(crate) sweep: Sweep,
 }
 

@@ -22,7 +22,7 @@ const CONCURRENT_READS: usize = 64;
 const TASK_FILES: usize = 32;
 
 impl Lake {
-    /// Removes the contents and filters of files that no table lists any more from this node's caches.
+    /// Removes the contents, filters and states of files that no table lists any more from this node's caches.
     /// They may have deleted rows, and only the node that deletes a file removes them by itself.
     ///
     /// # Errors

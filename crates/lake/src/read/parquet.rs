@@ -11,11 +11,9 @@ use parquet::errors::ParquetError;
 use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
 
 use super::Pinned;
-use crate::cache::counted;
+use crate::cache::{counted, shared};
+use crate::format::encoding::tail_bytes;
 use crate::{FileReader, LakeError};
-
-/// Read from a file's end at first: what our footers take with their page index, for a row group or two.
-const TAIL_BYTES: usize = 128 * 1024;
 
 impl Pinned {
     /// The footer of a file of `size` bytes, with its page index.
@@ -42,10 +40,11 @@ impl Pinned {
         if let Some(footer) = counted("footers", kept.get(path).await) {
             return Ok(footer);
         }
-        let whole = self.footer(path, size).await?;
-        let footer = Arc::new(super::scan_footer::reduce(&whole, self.table.metadata())?);
-        kept.insert(path.to_owned(), Arc::clone(&footer)).await;
-        Ok(footer)
+        let read = async {
+            let whole = self.footer(path, size).await?;
+            super::scan_footer::reduce(&whole, self.table.metadata()).map(Arc::new)
+        };
+        shared(kept, &path.to_owned(), read).await
     }
 
     /// Opens a file and reads its footer without the page index. The footer is not cached: it would evict
@@ -63,7 +62,7 @@ impl Pinned {
 
     pub(super) async fn open(&self, path: &str, size: u64) -> Result<Ranges, LakeError> {
         let reader = self.reader(path, size)?;
-        let tail_from = size.saturating_sub(TAIL_BYTES as u64);
+        let tail_from = size.saturating_sub(tail_bytes(size) as u64);
         Ok(Ranges {
             tail: reader.read_range(tail_from..size).await?,
             tail_from,
@@ -78,7 +77,7 @@ pub(super) async fn footer(
     pages: PageIndexPolicy,
 ) -> Result<ParquetMetaData, LakeError> {
     let reader = ParquetMetaDataReader::new()
-        .with_prefetch_hint(Some(TAIL_BYTES))
+        .with_prefetch_hint(Some(tail_bytes(size)))
         .with_page_index_policy(pages);
     Ok(reader.load_and_finish(file, size).await?)
 }

@@ -9,7 +9,8 @@ use crate::words::{Blocks, members};
 use crate::{FileToRead, FoundRows, LakeError, Pinned, schema};
 
 impl Pinned {
-    /// The rows of a file that may meet the condition; `None` if it has no usable index.
+    /// The rows of a file that may meet the condition; `None` if it has no usable index. Only the
+    /// row groups that are `wanted` have any.
     ///
     /// # Errors
     /// When the file cannot be read or is no Parquet.
@@ -17,6 +18,7 @@ impl Pinned {
         &self,
         file: &FileToRead,
         condition: &WordCondition,
+        wanted: impl Fn(usize) -> bool + Sync,
     ) -> Result<Option<FoundRows>, LakeError> {
         let footer = self.scan_footer(&file.path, file.size).await?;
         let Some(directory) = Directory::of(&footer) else {
@@ -25,7 +27,9 @@ impl Pinned {
         let is_known = |word: &Word| !word.is_unicode || directory.unicode == char::UNICODE_VERSION;
         let mut ranges = Vec::new();
         for word in condition.words().into_iter().filter(is_known) {
-            let all = directory.groups.iter().flat_map(|of| segments(of, word));
+            let groups = directory.groups.iter().enumerate();
+            let groups = groups.filter(|(at, _)| wanted(*at));
+            let all = groups.flat_map(|(_, of)| segments(of, word));
             ranges.extend(all.filter_map(|segment| segment.bucket(word.hash)));
         }
         ranges.retain(|range| range.end <= file.size);
@@ -50,10 +54,14 @@ impl Pinned {
                 Some(blocks | segment.coding.find(bucket, word.hash)?)
             })
         };
-        let groups = directory.groups.iter().map(|group| {
+        let groups = directory.groups.iter().enumerate().map(|(at, group)| {
             let blocks =
                 condition.blocks(&mut |word| blocks_of(group, word).unwrap_or(Blocks::MAX));
-            rows_of(blocks, directory.block_rows, group.rows)
+            rows_of(
+                if wanted(at) { blocks } else { 0 },
+                directory.block_rows,
+                group.rows,
+            )
         });
         Ok(Some(groups.collect()))
     }

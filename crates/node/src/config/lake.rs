@@ -9,7 +9,7 @@ use watershed_lake::rest::{self, Login};
 use watershed_lake::storage::{BUCKET_SCHEMES, S3, is_in_bucket};
 use watershed_lake::{
     CACHE_BYTES_DEFAULT, DATA_CACHE_BYTES_DEFAULT, Encodings, FILTER_CACHE_BYTES_DEFAULT,
-    Partitioning, Secret, UnknownPartitioning, table_name,
+    Partitioning, STATE_CACHE_BYTES_DEFAULT, Secret, UnknownPartitioning, table_name,
 };
 use watershed_schema::TenantId;
 use watershed_storage::Catalog;
@@ -123,6 +123,8 @@ pub struct LakeConfig {
     /// Disk space for the contents of data files in a bucket, in `lake-cache/data`. The cache shrinks
     /// when the disk gets full; 0 disables it.
     pub data_cache: SizeSetting,
+    /// Memory for the partial results of aggregates, which make repeated queries fast; 0 disables it.
+    pub state_cache: SizeSetting,
     /// S3 and compatible object stores.
     pub s3: S3Config,
 }
@@ -178,6 +180,7 @@ impl Default for LakeConfig {
             cache: SizeSetting(CACHE_BYTES_DEFAULT),
             disk_cache: SizeSetting(FILTER_CACHE_BYTES_DEFAULT),
             data_cache: SizeSetting(DATA_CACHE_BYTES_DEFAULT),
+            state_cache: SizeSetting(STATE_CACHE_BYTES_DEFAULT),
             s3: S3Config::default(),
         }
     }

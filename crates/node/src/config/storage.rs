@@ -50,6 +50,7 @@ impl Config {
                 cache_bytes: self.lake.cache.0,
                 disk_cache_bytes: self.lake.disk_cache.0,
                 data_cache_bytes: self.lake.data_cache.0,
+                state_cache_bytes: self.lake.state_cache.0,
             },
         })
     }

@@ -1,4 +1,4 @@
-//! Stand-ins for the parts of a plan that are encoded elsewhere.
+//! The stand-in for a stage, whose operators are encoded elsewhere.
 
 use std::fmt;
 use std::sync::{Arc, Weak};
@@ -9,41 +9,6 @@ use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, Pla
 use datafusion_proto::physical_plan::PhysicalExtensionCodec;
 
 use crate::plans::Plan;
-
-/// A numbered input of an operator or of a stage. It cannot run.
-#[derive(Debug)]
-pub(super) struct Input {
-    pub(super) number: usize,
-    pub(super) properties: Arc<PlanProperties>,
-}
-
-impl DisplayAs for Input {
-    fn fmt_as(&self, _: DisplayFormatType, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "[Stage {}]", self.number)
-    }
-}
-
-impl ExecutionPlan for Input {
-    fn name(&self) -> &'static str {
-        "Input"
-    }
-
-    fn properties(&self) -> &Arc<PlanProperties> {
-        &self.properties
-    }
-
-    fn children(&self) -> Vec<&Plan> {
-        Vec::new()
-    }
-
-    fn with_new_children(self: Arc<Self>, _: Vec<Plan>) -> Result<Plan> {
-        Ok(self)
-    }
-
-    fn execute(&self, _: usize, _: Arc<TaskContext>) -> Result<SendableRecordBatchStream> {
-        internal_err!("input {} was not connected", self.number)
-    }
-}
 
 /// Owns the stages of one query on a worker.
 pub(super) trait Host: Send + Sync {

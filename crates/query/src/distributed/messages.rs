@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use watershed_schema::NodeId;
 
+use crate::codec::{decode, encode};
 use crate::nodes::Distribution;
 use crate::{Connection, ErrorKind, QueryError, optimization};
 
@@ -30,6 +31,8 @@ pub(super) enum Opening {
     Tasks {
         query: u128,
     },
+    /// A request for [`crate::Engine::errands`]. Its response follows, unless the node declines.
+    Errand(Vec<u8>),
 }
 
 /// The tenant, limits and options of one attempt of a query.
@@ -93,14 +96,6 @@ impl From<Failure> for QueryError {
             _ => Self::Worker { kind, message },
         }
     }
-}
-
-pub(super) fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {
-    bincode::Options::serialize(bincode::options(), value).map_err(io::Error::other)
-}
-
-pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
-    bincode::Options::deserialize(bincode::options(), bytes).map_err(io::Error::other)
 }
 
 pub(super) async fn open(

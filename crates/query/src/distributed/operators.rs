@@ -28,9 +28,9 @@ use serde::{Deserialize, Serialize};
 use watershed_lake::Pinned;
 use watershed_schema::{EVENT_TYPES, TenantId};
 
-use super::fragment::Input;
-use super::functions::Codec;
 use super::shares::Share;
+use crate::codec::Codec;
+use crate::codec::Input;
 use crate::optimizer::distinct::Distinct;
 use crate::optimizer::single_phase::by_hash::{self, AggregateByHash};
 use crate::plans::Plan;
@@ -276,7 +276,7 @@ impl Operators {
                 names: predicates.names.clone(),
             };
             (node.schema(), tier)
-        } else if let Some(LakeScan { config, pinned }) = LakeScan::of(node)
+        } else if let Some(LakeScan { config, pinned, .. }) = LakeScan::of(node)
             && let Some(projection) = config.file_source.projection()
             && config.output_ordering.is_empty()
         {

@@ -18,7 +18,7 @@ use crate::{DistributionSettings, HotRange, Nodes};
 /// The cost of a hot event in rows of the lake: on this node, and when it has to be fetched.
 const HOT_WEIGHT: u64 = 10;
 const FETCHED_WEIGHT: u64 = 200;
-/// The rows of a full row group.
+/// The rows of the longest row group.
 const PART_ROWS: u64 = 1 << 20;
 /// Cutting a plan takes time that may grow with the square of its operators.
 const OPERATORS_MAX: usize = 500;
@@ -66,7 +66,8 @@ impl Scanned {
     /// `None` for another operator, and for a lookup.
     pub(super) fn of(node: &Plan) -> Result<Option<Self>> {
         if let Some(scan) = LakeScan::of(node) {
-            return Ok(Some(Self::Lake(scan.files()?)));
+            let files = scan.parts()?.into_iter().map(|part| part.file);
+            return Ok(Some(Self::Lake(files.collect())));
         }
         let scan = node
             .downcast_ref::<HotScan>()

@@ -25,11 +25,12 @@ use datafusion_distributed::{NetworkBoundaryExt as _, NetworkCoalesceExec, Netwo
 use watershed_lake::Pinned;
 use watershed_schema::TenantId;
 
-use super::fragment::{Body, Fragment, Input};
-use super::functions::Codec;
-use super::messages::encode;
+use super::fragment::{Body, Fragment};
 use super::operators::{Expr, Operators, Tree};
 use super::shares::{Scanned, Share};
+use crate::codec::Codec;
+use crate::codec::Input;
+use crate::codec::encode;
 use crate::optimizer::distinct::Distinct;
 use crate::persons::Links;
 use crate::plans::{self, Plan};

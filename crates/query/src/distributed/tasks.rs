@@ -20,14 +20,16 @@ use parking_lot::Mutex;
 use watershed_schema::NodeId;
 
 use super::fragment::{FragmentCodec, Host, unless_ended};
-use super::messages::{Failure, decode};
+use super::messages::Failure;
 use super::operators::Operators;
 use super::shares::Share;
 use super::transport::{self, with_config};
 use crate::QueryError;
+use crate::codec::decode;
 use crate::limits::checkpoint;
 use crate::plans::{self, Plan};
 use crate::runtime::Scope;
+use crate::states;
 use crate::upstream::join_filters::BelowJoins;
 
 /// The error that a task passes on, after it has recorded the cause for the coordinator.
@@ -104,6 +106,7 @@ impl Host for Tasks {
             plan = BelowJoins(Arc::new(FilterPushdown::new_post_optimization()))
                 .optimize(plan, config.options())?;
         }
+        let plan = states::apply(plan, &self.operators.context, None)?;
         let plan = checkpoint::insert_below_exchange(plan)?;
         let properties =
             plans::unordered(plan.schema(), plan.output_partitioning().partition_count());

@@ -12,12 +12,13 @@ use watershed_memory::Purpose;
 use watershed_schema::TenantId;
 
 use super::WORKERS_MAX;
-use super::functions::Codec;
+use super::errands;
 use super::messages::{self, Opening, Poll, Report, SILENCE_MAX, Terms, receive, send};
 use super::operators::Operators;
 use super::shares::Share;
 use super::tasks::Tasks;
 use super::transport::{self, Transport, with_config};
+use crate::codec::Codec;
 use crate::nodes::Distribution;
 use crate::persons::Links;
 use crate::runtime::Scope;
@@ -59,6 +60,7 @@ async fn serve(
     .await??
     {
         Opening::Tasks { query } => return transport::deliver(distribution, query, connection),
+        Opening::Errand(request) => return errands::serve(distribution, request, connection).await,
         Opening::Work(terms) => terms,
     };
     let _slot = distribution.slots.try_acquire().map_err(io::Error::other)?;

@@ -1,14 +1,16 @@
-//! The functions behind the figures of spans. The state of the aggregates is JSON of [`Tallies`].
+//! The functions behind the figures of spans. The state of the aggregates is [`Tallies`].
 
 use std::sync::{Arc, LazyLock};
 
 use arrow::array::{ArrayRef, AsArray as _, BooleanArray, Float64Array, Int64Array};
-use arrow::datatypes::DataType::{self, Boolean, Float64, Int64, Utf8};
+use arrow::datatypes::DataType::{self, Binary, Boolean, Float64, Int64, Utf8};
 use arrow::datatypes::{Float64Type, Int64Type};
+use bincode::Options as _;
 use datafusion::common::{Result, ScalarValue, exec_datafusion_err};
 use datafusion::logical_expr::{
     Accumulator, AggregateUDF, ColumnarValue, ScalarUDF, Volatility, create_udaf, create_udf,
 };
+use watershed_traces::series::BOUNDS_S;
 use watershed_traces::{Bins, Requests, Tallies, span_kind, span_weight};
 
 use super::map_values;
@@ -58,6 +60,31 @@ pub(crate) static SPAN_WEIGHT: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
         Arc::new(Float64Array::from_iter_values(texts(data).map(span_weight)))
     })
 });
+
+/// The number of bounds of the histograms of spans that are below a duration.
+pub(super) fn duration_bucket() -> ScalarUDF {
+    let bounds_ms = BOUNDS_S.map(|bound| (bound * 1000.0).round());
+    let below = move |ms: f64| {
+        bounds_ms
+            .iter()
+            .map(|bound| i64::from(*bound < ms))
+            .sum::<i64>()
+    };
+    let invoke = move |durations: &[ColumnarValue]| {
+        map_values(&durations[0], |durations| {
+            let durations = durations.as_primitive::<Float64Type>().iter();
+            let buckets = durations.map(|ms| ms.map_or(0, below));
+            Ok(Arc::new(Int64Array::from_iter_values(buckets)))
+        })
+    };
+    create_udf(
+        "_duration_bucket",
+        vec![Float64],
+        Int64,
+        Volatility::Immutable,
+        Arc::new(invoke),
+    )
+}
 
 fn texts(data: &ArrayRef) -> impl Iterator<Item = &str> {
     data.as_string::<i32>()
@@ -142,7 +169,7 @@ fn requests<'a>(columns: &'a [ArrayRef], weight: &'a Float64Array) -> Requests<'
     }
 }
 
-/// The result is the state if it is a text, and else the percentile.
+/// The result is the state as JSON if it is a text, and else the percentile.
 fn aggregate(name: &str, takes: Vec<DataType>, returns: DataType, update: Update) -> AggregateUDF {
     let is_percentile = returns == Float64;
     let start = move |_: datafusion::logical_expr::function::AccumulatorArgs<'_>| {
@@ -153,7 +180,7 @@ fn aggregate(name: &str, takes: Vec<DataType>, returns: DataType, update: Update
             is_percentile,
         }) as Box<dyn Accumulator>)
     };
-    let (returns, state) = (Arc::new(returns), Arc::new(vec![Utf8]));
+    let (returns, state) = (Arc::new(returns), Arc::new(vec![Binary]));
     create_udaf(
         name,
         takes,
@@ -171,13 +198,6 @@ struct Counter {
     is_percentile: bool,
 }
 
-impl Counter {
-    fn json(&self) -> Result<ScalarValue> {
-        let json = serde_json::to_string(&self.tallies);
-        Ok((json.map_err(|error| exec_datafusion_err!("tallies: {error}"))?).into())
-    }
-}
-
 impl Accumulator for Counter {
     fn update_batch(&mut self, columns: &[ArrayRef]) -> Result<()> {
         (self.update)(&mut self.tallies, columns);
@@ -185,22 +205,25 @@ impl Accumulator for Counter {
     }
 
     fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
-        for state in states[0].as_string::<i32>().iter().flatten() {
-            let other = serde_json::from_str(state);
+        for state in states[0].as_binary::<i32>().iter().flatten() {
+            let other = bincode::options().deserialize(state);
             (self.tallies).merge(&other.map_err(|error| exec_datafusion_err!("tallies: {error}"))?);
         }
         Ok(())
     }
 
     fn state(&mut self) -> Result<Vec<ScalarValue>> {
-        Ok(vec![self.json()?])
+        let state = bincode::options().serialize(&self.tallies);
+        let state = state.map_err(|error| exec_datafusion_err!("tallies: {error}"))?;
+        Ok(vec![ScalarValue::Binary(Some(state))])
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
         if self.is_percentile {
             return Ok(self.tallies.percentile().into());
         }
-        self.json()
+        let json = serde_json::to_string(&self.tallies);
+        Ok((json.map_err(|error| exec_datafusion_err!("tallies: {error}"))?).into())
     }
 
     fn size(&self) -> usize {

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use datafusion::execution::memory_pool::MemoryReservation;
+use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
+use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use foldhash::fast::RandomState;
 use futures::{StreamExt as _, TryStreamExt as _};
 use watershed_promql::{Labels, Matcher, NAME, Selector};
@@ -19,6 +21,7 @@ use super::reader::Reader;
 use super::source::{Source, TIME_MS_MAX};
 use crate::QueryError;
 use crate::computed::Needs;
+use crate::plans::Plan;
 use crate::runtime::{BATCH_ROWS_MAX, cores};
 use crate::scan::events::Events;
 use crate::session::{self, Executable};
@@ -245,12 +248,18 @@ impl<'a> Counts<'a> {
                 .filter(|one| one.name() == "span_kind");
             let kinds = KINDS.map(|kind| of_kind.clone().all(|one| one.matches(kind)));
             let mut take = |batch| {
-                Family::operations((&table(vec![batch])?, kinds), &scope, step_us, |one| {
+                family.operations(&table(vec![batch])?, &scope, step_us, |one| {
                     counts.add(reader, held, &one, &mut result);
                 });
                 std::mem::replace(&mut result, Ok(()))
             };
-            run(reader, &family.operations_sql(&scope), &mut take).await?;
+            run(
+                reader,
+                &family.operations_sql(&scope, kinds, step_us),
+                true,
+                &mut take,
+            )
+            .await?;
         } else {
             let (scope, memory) = (
                 Scope::of(from_us - CALLER_US, to_us),
@@ -339,14 +348,16 @@ async fn collect(
         batches.push(batch);
         Ok(())
     };
-    run(reader, sql, &mut take).await?;
+    run(reader, sql, false, &mut take).await?;
     table(batches)
 }
 
-/// Runs a statement of ours over the reader's events.
+/// Runs a statement of ours over the reader's events. If the caller `adds_up` the rows of its aggregate,
+/// it gets the partial ones, so that their number needs no memory.
 async fn run(
     reader: &Reader,
     sql: &str,
+    adds_up: bool,
     take: &mut (dyn FnMut(RecordBatch) -> Result<(), QueryError> + Send),
 ) -> Result<(), QueryError> {
     let memory_bytes = reader.engine.limits.memory_bytes;
@@ -358,8 +369,16 @@ async fn run(
     let events = Box::pin(reader.engine.with_computed(tenant, &needs, events)).await?;
     (session.register_table("events", events.into_view())).map_err(failed)?;
     let query = Box::pin(session.sql(sql)).await.map_err(failed)?;
-    let plan = Box::pin(Executable::of(query)).await.map_err(failed)?;
-    let mut batches = plan.execute().map_err(failed)?;
+    let mut query = Box::pin(Executable::of(query)).await.map_err(failed)?;
+    let is_partial = |node: &Plan| {
+        (node.downcast_ref::<AggregateExec>())
+            .is_some_and(|it| *it.mode() == AggregateMode::Partial)
+    };
+    let mut nodes = std::iter::successors(Some(&query.plan), |node| node.children().pop());
+    if let Some(partial) = nodes.find(|node| adds_up && is_partial(node)) {
+        query.plan = Arc::new(CoalescePartitionsExec::new(Arc::clone(partial)));
+    }
+    let mut batches = reader.engine.execute_here(query).map_err(failed)?;
     while let Some(batch) = batches.next().await {
         take(batch.map_err(failed)?)?;
     }

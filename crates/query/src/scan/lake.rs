@@ -3,9 +3,7 @@
 //! [`source`] restricts every scan to the tenant's rows.
 
 mod adapter;
-pub(crate) mod buckets;
 pub(crate) mod conditions;
-mod counts;
 pub(crate) mod derived;
 mod files;
 pub(crate) mod pages;
@@ -43,8 +41,8 @@ use watershed_schema::{Column, TenantId};
 
 use super::predicates::Predicates;
 use crate::hot::TIER;
-use crate::{Optimization, Progress, QueryError, runtime};
-use files::{LakeFiles, Location};
+use crate::{Progress, QueryError};
+use files::{LakeFiles, Location, bytes_of};
 use pages::Selected;
 use source::TenantSource;
 
@@ -60,12 +58,6 @@ pub(crate) async fn plan<'a>(
     for (pinned, files) in tables.iter().zip(files) {
         parts.extend(scan(pinned).plan_files(state, files, filters).await?);
     }
-    union(parts)
-}
-
-fn union(
-    mut parts: Vec<Arc<dyn ExecutionPlan>>,
-) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
     if parts.len() < 2 {
         return Ok(parts.pop());
     }
@@ -108,26 +100,13 @@ impl Scan<'_> {
             return Ok(None);
         }
         let url = self.store(state.runtime_env(), &files[0].path)?;
-        let is_count = self.schema.fields().is_empty() && filters.is_empty();
-        let (counted, read): (Vec<_>, Vec<_>) = files.into_iter().partition(|file| {
-            is_count
-                && file.owner.as_deref() == Some(self.tenant.as_str())
-                && runtime::applies(Optimization::ManifestCounts)
-        });
-        let read = read
+        let files = files
             .into_iter()
             .map(|file| self.partitioned(selected.remove(&file.path), file))
             .collect::<Result<Vec<_>, QueryError>>()?;
-        let mut parts = Vec::new();
-        if !counted.is_empty() {
-            parts.push(counts::plan(self.schema, &counted, self.progress));
-        }
-        if !read.is_empty() {
-            let rows = self.read(state, url, read, filters);
-            parts.push(rows.and_then(|rows| self.project(rows)));
-        }
-        let parts = parts.into_iter().collect::<Result<_>>();
-        union(parts.map_err(|error| QueryError::of(error, 0))?)
+        let rows = self.read(state, url, files, filters);
+        let rows = rows.and_then(|rows| self.project(rows));
+        rows.map(Some).map_err(|error| QueryError::of(error, 0))
     }
 
     /// Makes the store of this file known to the query; all files of a table are in one.
@@ -198,6 +177,7 @@ impl Scan<'_> {
             physical(state, &all, filters)?,
             !files.iter().all(is_selected),
         );
+        let files = self.in_pieces(files)?;
         let partitions = state.config().target_partitions().clamp(1, files.len());
         let groups = grouped(files, partitions);
         let config = FileScanConfigBuilder::new(url, Arc::new(source))
@@ -205,6 +185,32 @@ impl Scan<'_> {
             .with_projection_indices(Some(self.indices(&all)?))?
             .build();
         Ok(DataSourceExec::from_data_source(config))
+    }
+
+    /// A reader requests one row group after the other, so in a bucket each slice gets its own.
+    fn in_pieces(&self, files: Vec<PartitionedFile>) -> Result<Vec<PartitionedFile>> {
+        if self.pinned.requests_max().is_none() {
+            return Ok(files);
+        }
+        let mut pieces = Vec::new();
+        for file in files {
+            let (stored, bytes) = (&Location::of(&file)?.file, bytes_of(&file));
+            let count = stored.rows / self.pinned.slice_rows_max();
+            let step = stored.size / count.max(1) + 1;
+            if bytes.end - bytes.start < 2 * step
+                || file.extensions.get::<ParquetAccessPlan>().is_some()
+            {
+                pieces.push(file);
+                continue;
+            }
+            let starts = (0..count).map(|at| bytes.start + at * step);
+            pieces.extend(starts.filter(|start| *start < bytes.end).map(|start| {
+                let end = bytes.end.min(start + step);
+                file.clone()
+                    .with_range(start.cast_signed(), end.cast_signed())
+            }));
+        }
+        Ok(pieces)
     }
 
     fn source(
@@ -216,6 +222,7 @@ impl Scan<'_> {
         let opened = LakeFiles {
             pinned: self.pinned.clone(),
             progress: self.progress.clone(),
+            filter: file_filter(self.tenant, self.predicates),
         };
         let mut source = ParquetSource::new(Arc::clone(all))
             .with_pushdown_filters(true)

@@ -123,12 +123,24 @@ impl Shape {
         }
     }
 
+    fn time(&self, rank: Rank) -> Expr {
+        let time_us = Some(self.time_us(rank));
+        lit(ScalarValue::TimestampMicrosecond(time_us, Some(UTC.into())))
+    }
+
+    /// The condition that an event has a worse rank.
+    pub(super) fn below(&self, rank: Rank) -> Expr {
+        let (column, time) = (col(Column::Timestamp.name()), self.time(rank));
+        if self.is_descending {
+            column.lt(time)
+        } else {
+            column.gt(time)
+        }
+    }
+
     /// The condition that an event has at least this rank.
     pub(super) fn at_least(&self, rank: Rank) -> Option<Expr> {
-        let time = lit(ScalarValue::TimestampMicrosecond(
-            Some(self.time_us(rank)),
-            Some(UTC.into()),
-        ));
+        let time = self.time(rank);
         let column = col(Column::Timestamp.name());
         (rank > Rank::LAST).then(|| {
             if self.is_descending {

@@ -1,4 +1,4 @@
-//! The units that a search examines, best first: lake files and runs of hot batches.
+//! The units that a search examines, best first: the slices of lake files, and runs of hot batches.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -36,6 +36,8 @@ const HEADER_EVENTS_MAX: u64 = 1 << 17;
 /// The most that is read without a way to report how far the search came.
 const FEW_SOURCES: usize = 32;
 const FEW_ROWS: u64 = 8 << 20;
+/// After files of this size, matches are so rare that a file is examined in one step.
+const SLICED_BYTES_MAX: u64 = 256 << 20;
 
 struct Source {
     /// No event in it has a greater rank.
@@ -227,15 +229,66 @@ impl Sources {
         candidates: &Mutex<Candidates>,
         on_error: OnError,
     ) -> Result<Option<Rank>> {
-        let threshold = || candidates.lock().threshold().unwrap_or(Rank::LAST);
-        let in_scan = match on_error {
-            OnError::Fail => &self.shape.filters,
-            OnError::Match => &self.conditions.comparisons,
+        let (mut best, mut below) = (None, None);
+        for floor in self.floors(index).await?.into_iter().chain([Rank::LAST]) {
+            let ranks = (floor, below.replace(floor));
+            best = best.max(
+                self.examine_ranks(index, ranks, candidates, on_error)
+                    .await?,
+            );
+            if candidates.lock().threshold() >= Some(floor) {
+                break;
+            }
+        }
+        Ok(best)
+    }
+
+    /// The ranks at which the search in a file may stop: after its best slice, and after a few more.
+    async fn floors(&self, index: usize) -> Result<Vec<Rank>> {
+        let (shape, source) = (&self.shape, &self.sorted[index]);
+        let Data::Lake { table, file } = &source.data else {
+            return Ok(Vec::new());
         };
+        let pinned = &shape.events.tables()[*table];
+        if file.rows <= pinned.slice_rows_max() || self.bytes_before[index] > SLICED_BYTES_MAX {
+            return Ok(Vec::new());
+        }
+        let slices = pinned.slices(file).await;
+        let times = slices.map_err(external)?.into_iter();
+        let ranks = times
+            .filter_map(|slice| slice.times_us)
+            .map(|(first, last)| {
+                let (a, b) = (shape.rank(first), shape.rank(last));
+                (a.min(b), a.max(b))
+            });
+        let mut ranks = Vec::from_iter(ranks.filter(|(worst, _)| *worst <= source.best_possible));
+        ranks.sort_unstable_by_key(|ranks| Reverse(*ranks));
+        // Row groups that overlap would be read again in each step.
+        let apart = ranks.windows(2).filter(|pair| pair[0].0 > pair[1].1);
+        let floors = apart.map(|pair| pair[0].0).enumerate();
+        Ok(floors
+            .filter_map(|(at, floor)| [0, 1, 4].contains(&at).then_some(floor))
+            .collect())
+    }
+
+    /// The same of the rows from the rank `floor` up to that of `below`, which is excluded.
+    async fn examine_ranks(
+        &self,
+        index: usize,
+        (floor, below): (Rank, Option<Rank>),
+        candidates: &Mutex<Candidates>,
+        on_error: OnError,
+    ) -> Result<Option<Rank>> {
+        let threshold = || candidates.lock().threshold().unwrap_or(floor).max(floor);
+        let mut in_scan = match on_error {
+            OnError::Fail => self.shape.filters.clone(),
+            OnError::Match => self.conditions.comparisons.clone(),
+        };
+        in_scan.extend(below.map(|rank| self.shape.below(rank)));
         let is_file = matches!(self.sorted[index].data, Data::Lake { .. });
         let keys = (self.keys.as_ref()).filter(|_| is_file && on_error == OnError::Fail);
         let schema = keys.unwrap_or(&self.schema);
-        let mut batches = self.read(index, schema, threshold(), in_scan).await?;
+        let mut batches = self.read(index, schema, threshold(), &in_scan).await?;
         let mut best = None;
         while let Some(batch) = batches.try_next().await? {
             let mut batch = within(&batch, &self.shape.times_us(threshold()))?;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use watershed_lake::{CACHE_BYTES_DEFAULT, CompactionLimits, SnapshotRetention, StagedRange};
-use watershed_query::Engine;
+use watershed_query::{Engine, Optimization};
 use watershed_schema::{Epoch, Seq, TenantId};
 
 use cold::{Cold, SHARD, SPANS, id, number, session, trace};
@@ -200,7 +200,8 @@ async fn what_does_not_change_is_read_once() {
     let cold = Cold::new().await;
     cold.fill(files, rows, 10).await;
     let all = i64::try_from(files * rows).expect("small");
-    let engine = cold.restarted(CACHE_BYTES_DEFAULT).await;
+    let off = [Optimization::CachedStates];
+    let engine = cold.restarted(CACHE_BYTES_DEFAULT).await.without(&off);
     let first = requests(&cold, &engine, all).await;
     let again = requests(&cold, &engine, all).await;
     assert!(
@@ -212,7 +213,7 @@ async fn what_does_not_change_is_read_once() {
         first.1 > 4,
         "a list and a manifest of each commit: {first:?}"
     );
-    let forgetful = cold.restarted(0).await;
+    let forgetful = cold.restarted(0).await.without(&off);
     let first = requests(&cold, &forgetful, all).await;
     assert_eq!(
         requests(&cold, &forgetful, all).await,

@@ -43,12 +43,10 @@ fn case(optimization: Optimization) -> (Option<&'static str>, Sign) {
             "SELECT id FROM events WHERE json_get(properties, 'n') = '7' ORDER BY id",
             Sign::None,
         ),
-        Optimization::HeaderCounts | Optimization::ManifestCounts => {
-            ("SELECT count(*) FROM events", Sign::FewerReads)
-        }
-        Optimization::TimeBuckets => (
+        Optimization::HeaderCounts => ("SELECT count(*) FROM events", Sign::FewerReads),
+        Optimization::CachedStates => (
             "SELECT date_trunc('hour', timestamp), count(*) FROM events GROUP BY 1 ORDER BY 1",
-            Sign::FewerReads,
+            Sign::None,
         ),
         Optimization::FileConstants => ("SELECT max(service_name) FROM events", Sign::FewerReads),
         Optimization::Dictionaries => (

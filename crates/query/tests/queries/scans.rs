@@ -10,5 +10,7 @@ mod merged;
 mod model;
 mod points;
 mod search;
+mod slices;
+mod states;
 mod statistics;
 mod words;

@@ -197,6 +197,8 @@ impl Histogram {
                 "{width_ms} gives {buckets} buckets, limit {BUCKETS_MAX}"
             )));
         }
+        // Keys that do not move with the range keep their cached states.
+        let start_us = start_us.min(0);
         Ok(Self { start_us, width_us })
     }
 

@@ -174,7 +174,8 @@ impl<'a> Statements<'a> {
         )
     }
 
-    /// The `min` or `max` of each group's times in a range, whatever the search.
+    /// The `min` or `max` of each group's times in a range, whatever the search. `CASE` keeps the list of
+    /// groups out of the scan, whose cached states then serve every list.
     pub(super) fn extreme(
         &self,
         aggregate: &str,
@@ -183,10 +184,14 @@ impl<'a> Statements<'a> {
         to_us: i64,
     ) -> String {
         format!(
-            "SELECT {} AS fingerprint, {aggregate}({MICROS}) AS value FROM events WHERE {} AND {} GROUP BY 1",
+            "SELECT fingerprint, {aggregate}(value) AS value FROM (
+               SELECT {} AS fingerprint, value FROM (
+                 SELECT error_fingerprint, {aggregate}({MICROS}) AS value FROM events
+                 WHERE {} AND {MAY_BE_EXCEPTION} GROUP BY 1))
+             WHERE CASE WHEN value IS NOT NULL THEN fingerprint IN ({}) END GROUP BY 1",
             group_of(self.marks),
             between(from_us, to_us),
-            self.of_groups(groups)
+            list(groups.iter().copied())
         )
     }
 

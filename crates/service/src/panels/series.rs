@@ -156,13 +156,6 @@ fn unit(every: &str, step_ms: i64) -> (&'static str, i64) {
     .unwrap_or(UNITS[0])
 }
 
-pub(super) fn width_ms(kind: &QueryKind<'_>, frame: &Frame) -> i64 {
-    match kind {
-        QueryKind::Count(count) => unit(&count.every, frame.step_ms).1,
-        _ => frame.step_ms,
-    }
-}
-
 impl Service {
     pub(crate) async fn series_of(
         &self,

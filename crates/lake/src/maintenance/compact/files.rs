@@ -17,6 +17,8 @@ use crate::storage::Files;
 
 /// The prefix of a settled file's name, which is the only record of its grade.
 pub(crate) const SETTLED: &str = "settled";
+/// The prefix with the version of the layout.
+const SETTLED_NOW: &str = "settled-v2";
 
 /// The grade of a data file.
 pub(crate) fn grade_of(path: &str) -> Grade {
@@ -25,6 +27,12 @@ pub(crate) fn grade_of(path: &str) -> Grade {
         Some((SETTLED, _)) => Grade::Settled,
         _ => Grade::Fresh,
     }
+}
+
+/// Whether an earlier release has settled a data file, without slices and derived columns.
+pub(super) fn is_outdated(path: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or(path);
+    grade_of(path) == Grade::Settled && !name.starts_with(SETTLED_NOW)
 }
 
 /// Whether maintenance has written a data file.
@@ -118,7 +126,7 @@ impl FileNameGenerator for Names {
     fn generate_file_name(&self) -> String {
         let kind = match self.1 {
             Grade::Fresh => self.0.kind,
-            Grade::Settled => SETTLED,
+            Grade::Settled => SETTLED_NOW,
         };
         format!("{kind}-{}-{}.parquet", self.0.round, self.0.paths().len())
     }

@@ -11,7 +11,6 @@ use tokio::sync::Semaphore;
 use super::CompactionLimits;
 use super::files::Written;
 use super::live::LiveFile;
-use super::order::Order;
 use super::pick::Group;
 use super::rewrite::{Rewrite, Rewritten};
 use crate::format::encoding::Grade;
@@ -88,17 +87,16 @@ impl Merger<'_> {
     /// Files without rows, which other engines may write, become none.
     pub(super) async fn run(&self, task: &Task) -> Result<Option<Rewritten>, LakeError> {
         let rewrite = Rewrite::open(self.table, &task.files, self.limits, self.written).await?;
-        let order = match (self.filter, task.files.as_slice()) {
+        let gone = match (self.filter, task.files.as_slice()) {
             (Some(filter), [file]) => {
                 let filter = filter.for_file(task.newest_us);
-                Order::without(
-                    &matching_rows(self.table, self.written.files(), file, &filter).await?,
-                )
+                Some(matching_rows(self.table, self.written.files(), file, &filter).await?)
             }
-            _ => rewrite.merged().await?,
+            _ => None,
         };
+        let slices = rewrite.slices(gone).await?;
         let done = rewrite
-            .write(&order, &task.spec, task.partition.clone(), task.grade)
+            .write(&slices, &task.spec, task.partition.clone(), task.grade)
             .await?;
         task.check_rows(done.as_ref().map(|done| &done.file))?;
         Ok(done)

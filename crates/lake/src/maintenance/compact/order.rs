@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 
-use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::FieldRef;
 use arrow::error::ArrowError;
 use arrow::row::{Row, RowConverter, Rows, SortField};
@@ -36,6 +35,10 @@ impl Order {
         to: &Target,
         decoded_bytes_max: usize,
     ) -> Result<Self, LakeError> {
+        if sources.len() > INPUTS_MAX {
+            let reason = format!("{} row groups, limit {INPUTS_MAX}", sources.len());
+            return Err(LakeError::NotCompactable(reason));
+        }
         let keys = Keys::of(to)?;
         let pages = |(id, _): &(i32, FieldRef)| {
             sources
@@ -67,13 +70,19 @@ impl Order {
         .run(&keys)
     }
 
-    /// All rows of one input but these.
-    pub(crate) fn without(gone: &BooleanBuffer) -> Self {
-        Self(
-            gone.iter()
-                .map(|gone| if gone { LEFT_OUT } else { 0 })
-                .collect(),
-        )
+    /// The same order, in which only some rows of the inputs are kept.
+    pub(crate) fn keeping(mut self, inputs: usize, is_kept: impl Fn(usize, usize) -> bool) -> Self {
+        let mut seen = vec![0; inputs];
+        for next in &mut self.0 {
+            let input = usize::from(*next & !LEFT_OUT);
+            *next |= if is_kept(input, seen[input]) {
+                0
+            } else {
+                LEFT_OUT
+            };
+            seen[input] += 1;
+        }
+        self
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = Next> {
@@ -81,11 +90,6 @@ impl Order {
             input: usize::from(next & !LEFT_OUT),
             is_kept: next & LEFT_OUT == 0,
         })
-    }
-
-    /// Rows that are kept.
-    pub(crate) fn rows(&self) -> usize {
-        self.iter().filter(|next| next.is_kept).count()
     }
 
     /// Cut into runs of so many kept rows, each with the rows of every input that come before it.
@@ -248,7 +252,6 @@ mod tests {
     #[test]
     fn parts_say_what_is_before_them() {
         let order = Order(vec![0, 1, 1 | LEFT_OUT, 1, LEFT_OUT, 0]);
-        assert_eq!(order.rows(), 4);
         let parts = order.cut(2, 3);
         let summary: Vec<_> = parts
             .iter()
@@ -283,7 +286,7 @@ mod tests {
 
     #[test]
     fn rows_that_go_leave_the_others_in_order() {
-        let order = Order::without(&BooleanBuffer::from(vec![true, false, true]));
+        let order = Order(vec![0, 1, 0]).keeping(2, |input, row| (input, row) == (1, 0));
         assert_eq!(
             order.iter().map(|next| next.is_kept).collect::<Vec<_>>(),
             [false, true, false]

@@ -2,8 +2,10 @@
 
 use std::cmp::Reverse;
 
+use watershed_schema::EventType;
+
 use super::CompactionLimits;
-use super::files::grade_of;
+use super::files::{grade_of, is_outdated};
 use super::live::LiveFile;
 use super::order::INPUTS_MAX;
 use super::place::Placed;
@@ -71,12 +73,8 @@ pub(super) fn round(
         if rest.len() == small.len() {
             alone.extend(small);
         }
-        // A much longer file would not be rewritten within the round's deadline.
         alone.retain(|file| {
-            placed.is_closed
-                && file.rows >= SETTLED_ROWS_MIN
-                && file.bytes / 2 <= limits.target_bytes
-                && !is_settled(file)
+            placed.is_closed && is_worth_settling(file, limits) && !is_settled(file)
         });
         single.extend(
             alone
@@ -87,6 +85,31 @@ pub(super) fn round(
     merges.sort_by_key(|(small, _)| Reverse(*small));
     let wanted = merges.into_iter().map(|(_, merge)| merge).chain(single);
     within(wanted, limits, nodes)
+}
+
+/// Picks files that an earlier release has settled, newest first, as far as the limits go.
+pub(super) fn outdated(
+    partitions: Vec<Placed>,
+    limits: &CompactionLimits,
+    nodes: usize,
+) -> Vec<Group> {
+    let groups = |mut placed: Placed| {
+        // Points have neither slices nor derived columns.
+        let gains = placed.partition.event_type != EventType::Metric.as_str();
+        (placed.files)
+            .retain(|file| gains && is_outdated(&file.path) && is_worth_settling(file, limits));
+        placed.files.into_iter().map(move |file| Group {
+            partition: placed.partition.clone(),
+            files: vec![file],
+            grade: Grade::Settled,
+        })
+    };
+    within(partitions.into_iter().rev().flat_map(groups), limits, nodes)
+}
+
+/// A much longer file would not be rewritten within the round's deadline.
+fn is_worth_settling(file: &LiveFile, limits: &CompactionLimits) -> bool {
+    file.rows >= SETTLED_ROWS_MIN && file.bytes / 2 <= limits.target_bytes
 }
 
 /// The groups that fit into a round, each whole. Settling is dearer and has a budget of its own.
@@ -242,6 +265,17 @@ mod tests {
         let settled = with_settled_first(closed(&[60]));
         let left = [short, settled, open(&[60]), closed(&[202])];
         assert_eq!(picked(left, &LIMITS), [""; 0]);
+    }
+
+    #[test]
+    fn files_of_an_earlier_release_settle_again_newest_first_within_the_target() {
+        let old = |bytes| with_settled_first(closed(&[bytes]));
+        let (mut points, mut current) = (old(1), old(2));
+        points.partition.event_type = "metric".to_owned();
+        current.files[0].path = "data/settled-v2-0.parquet".to_owned();
+        let partitions = vec![old(50), old(40), old(30), closed(&[3]), points, current];
+        let picked = outdated(partitions, &LIMITS, 1);
+        assert_eq!(Vec::from_iter(picked.iter().map(Group::bytes)), [30, 40]);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Merges files column by column. A deletion is a merge whose order leaves rows out.
+//! Merges files slice by slice, and each column by column. A deletion is a merge whose order leaves rows out.
 //!
 //! Memory holds the compressed bytes of a few columns (`compaction_memory`, or twice the largest
 //! column) and as much again of decoded batches. Columns that are constant according to the
@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::io::{self, Write};
 use std::sync::Arc;
 
+use arrow::buffer::BooleanBuffer;
 use arrow::datatypes::{FieldRef, Schema};
 use bytes::Bytes;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
@@ -28,6 +29,7 @@ use super::files::Written;
 use super::live::LiveFile;
 use super::order::{Order, Part};
 use super::sample;
+use super::slices::Slices;
 use super::source::{Chunks, Source};
 use super::target::Target;
 use crate::cache::filter_cache::Key;
@@ -54,6 +56,12 @@ pub(crate) struct Rewrite<'a> {
     threads: usize,
 }
 
+/// Rows of a span of time, and the inputs that have them.
+pub(crate) struct Slice<'a> {
+    sources: Vec<&'a Source>,
+    order: Order,
+}
+
 /// The file that they become.
 pub(crate) struct Rewritten {
     pub(crate) file: DataFile,
@@ -74,7 +82,7 @@ impl<'a> Rewrite<'a> {
                 .map(|file| Source::open(table, file, written.files()).boxed())
                 .collect::<Vec<_>>(),
         );
-        let sources: Vec<_> = sources.buffered(FETCHES).try_collect().await?;
+        let sources: Vec<_> = sources.buffered(FETCHES).try_concat().await?;
         let to = Target::new(table.metadata().current_schema(), &sources)?;
         Ok(Self {
             table,
@@ -86,23 +94,44 @@ impl<'a> Rewrite<'a> {
         })
     }
 
-    /// The common order of all rows.
-    pub(crate) async fn merged(&self) -> Result<Order, LakeError> {
-        let keys = schema::SORT_KEYS.map(schema::id);
-        let chunks = self.fetch(&keys).await?;
+    /// The slices of all rows but those that are `gone`.
+    pub(crate) async fn slices(
+        &self,
+        gone: Option<BooleanBuffer>,
+    ) -> Result<Vec<Slice<'_>>, LakeError> {
+        let sources = Vec::from_iter(&self.sources);
+        let chunks = fetch(&sources, &schema::SORT_KEYS.map(schema::id)).await?;
         let _turn = self.turn().await;
-        Order::merged(&self.inputs(&chunks), &self.to, self.bytes_max)
+        let all = Vec::from_iter(sources.into_iter().zip(&chunks));
+        let rows_min = self.written.files().layout().slice_rows_min;
+        let slices = Slices::of(&all, &self.to, rows_min, gone.as_ref())?;
+        let slice = |(slice, places): (u8, Vec<usize>)| {
+            let inputs = Vec::from_iter(places.iter().map(|at| all[*at]));
+            let is_kept = |input: usize, row| slices.of_row(places[input], row) == Some(slice);
+            let order = Order::merged(&inputs, &self.to, self.bytes_max)?;
+            Ok(Slice {
+                order: order.keeping(inputs.len(), is_kept),
+                sources: places.iter().map(|at| &self.sources[*at]).collect(),
+            })
+        };
+        slices.inputs().into_iter().map(slice).collect()
     }
 
-    /// Writes the rows in this order; no file when there are none.
+    /// Writes these rows; no file when there are none.
     pub(crate) async fn write(
         &self,
-        order: &Order,
+        slices: &[Slice<'_>],
         spec: &PartitionSpecRef,
         partition: Struct,
         grade: Grade,
     ) -> Result<Option<Rewritten>, LakeError> {
-        let rows = order.rows();
+        let layout = self.written.files().layout();
+        let mut parts = Vec::new();
+        for Slice { sources, order } in slices {
+            let cut = order.cut(sources.len(), layout.group_rows_max);
+            parts.extend(cut.into_iter().map(|part| (&sources[..], part)));
+        }
+        let rows: usize = parts.iter().map(|(_, part)| part.rows).sum();
         if rows == 0 {
             return Ok(None);
         }
@@ -112,11 +141,10 @@ impl<'a> Rewrite<'a> {
             .written
             .generate_location(Some(&key), &self.written.names(grade).generate_file_name());
         let mut out = Out::new(self.table.file_io().new_output(&path)?.writer().await?);
-        let layout = self.written.files().layout();
         let shape = FileShape {
             encodings: layout.encodings,
             grade,
-            group_rows_max: rows.min(layout.group_rows_max),
+            group_rows_max: parts.iter().map(|(_, part)| part.rows).fold(0, usize::max),
             page_bytes: DEFAULT_PAGE_SIZE,
             has_id_filter: self.to.has_id_filter,
         };
@@ -131,12 +159,12 @@ impl<'a> Rewrite<'a> {
         let columns = Arc::new(Schema::new(columns));
         let (mut file, groups) = shape.writer(out.buffer.clone(), &columns)?;
         let mut directory = Directory::new(block_rows);
-        for part in order.cut(self.sources.len(), layout.group_rows_max) {
+        for (sources, part) in &parts {
             let group = file.flushed_row_groups().len();
             let leaves = shape.column_writers(&columns, file.schema_descr(), &groups, group)?;
             let jobs = self.jobs(file.schema_descr(), leaves, &derived);
             let segments = self
-                .write_group(&part, indexing, &mut file, jobs, &mut out)
+                .write_group((sources, part), indexing, &mut file, jobs, &mut out)
                 .await?;
             directory.write_group(&mut file, part.rows, segments)?;
             out.send().await?;
@@ -212,13 +240,10 @@ impl<'a> Rewrite<'a> {
 
     /// The inputs' paths. A deletion keeps none, because keys can contain the deleted data too.
     fn field_names(&self, rows: usize) -> FieldNames {
-        let footers = || self.sources.iter().map(Source::metadata);
-        let before: i64 = footers()
-            .map(|footer| footer.file_metadata().num_rows())
-            .sum();
         let mut names = FieldNames::default();
-        if usize::try_from(before) == Ok(rows) {
-            footers().for_each(|footer| names.add_footer(footer, None));
+        if self.sources.iter().map(Source::rows).sum::<usize>() == rows {
+            let files = self.sources.iter().filter(|source| source.group == 0);
+            files.for_each(|source| names.add_footer(source.metadata(), None));
         }
         names
     }
@@ -226,7 +251,7 @@ impl<'a> Rewrite<'a> {
     /// Returns the segments of the group's word index, with their field ids.
     async fn write_group(
         &self,
-        part: &Part<'_>,
+        (sources, part): (&[&Source], &Part<'_>),
         indexing: Option<Indexing>,
         file: &mut SerializedFileWriter<Buffer>,
         jobs: Vec<Job<'_>>,
@@ -234,13 +259,11 @@ impl<'a> Rewrite<'a> {
     ) -> Result<Vec<(i32, Segment)>, LakeError> {
         let (mut jobs, mut derived) = (jobs.into_iter(), Vec::new());
         let (mut group, mut segments) = (file.next_row_group()?, Vec::new());
-        for columns in self.windows() {
-            let chunks = self
-                .fetch(&columns.iter().map(|(id, _)| *id).collect::<Vec<_>>())
-                .await?;
+        for columns in self.windows(sources) {
+            let chunks = fetch(sources, &Vec::from_iter(columns.iter().map(|(id, _)| *id))).await?;
             let turn = self.turn().await;
             let window = Window {
-                inputs: self.inputs(&chunks),
+                inputs: sources.iter().copied().zip(&chunks).collect(),
                 part,
                 decoded_bytes_max: self.bytes_max,
                 indexing,
@@ -276,15 +299,11 @@ impl<'a> Rewrite<'a> {
     }
 
     /// Columns beside each other whose bytes are in memory together.
-    fn windows(&self) -> Vec<&[(i32, FieldRef)]> {
+    fn windows(&self, sources: &[&Source]) -> Vec<&[(i32, FieldRef)]> {
         let fields = self.to.fields();
         let (mut windows, mut from, mut bytes) = (Vec::new(), 0, 0);
         for (at, (id, _)) in fields.iter().enumerate() {
-            let more: u64 = self
-                .sources
-                .iter()
-                .map(|source| source.column_bytes(*id))
-                .sum();
+            let more: u64 = sources.iter().map(|source| source.column_bytes(*id)).sum();
             if at > from && bytes + more > self.bytes_max as u64 / 2 {
                 windows.push(&fields[from..at]);
                 (from, bytes) = (at, 0);
@@ -294,19 +313,11 @@ impl<'a> Rewrite<'a> {
         windows.push(&fields[from..]);
         windows
     }
+}
 
-    async fn fetch(&self, ids: &[i32]) -> Result<Vec<Chunks>, LakeError> {
-        let request: Vec<_> = self
-            .sources
-            .iter()
-            .map(|source| source.fetch(ids).boxed())
-            .collect();
-        stream::iter(request).buffered(FETCHES).try_collect().await
-    }
-
-    fn inputs<'b>(&'b self, chunks: &'b [Chunks]) -> Vec<(&'b Source, &'b Chunks)> {
-        self.sources.iter().zip(chunks).collect()
-    }
+async fn fetch(sources: &[&Source], ids: &[i32]) -> Result<Vec<Chunks>, LakeError> {
+    let requests = Vec::from_iter(sources.iter().map(|source| source.fetch(ids).boxed()));
+    stream::iter(requests).buffered(FETCHES).try_collect().await
 }
 
 /// Where Parquet's writer puts its bytes until they are sent: in pieces, for a column takes tens of megabytes, and what grows

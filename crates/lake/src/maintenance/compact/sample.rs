@@ -28,7 +28,7 @@ pub(super) async fn derived(
     files: &Files,
 ) -> Result<Derived, LakeError> {
     let field = |column| (to.fields().iter()).find(|(id, _)| *id == schema::id(column));
-    if field(Column::MetricName).is_some() {
+    if to.has(Column::MetricName) {
         return Ok(Derived::default());
     }
     let spans = Some(EventType::Trace.as_str().as_bytes());

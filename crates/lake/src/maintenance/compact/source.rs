@@ -1,4 +1,4 @@
-//! An input file of a rewrite: its non-empty columns and their byte ranges.
+//! An input of a rewrite: one row group of a file, with its non-empty columns and their byte ranges.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -20,13 +20,12 @@ use parquet::file::properties::{DEFAULT_PAGE_SIZE, DEFAULT_WRITE_BATCH_SIZE};
 use parquet::file::reader::{ChunkReader, Length};
 
 use super::live::LiveFile;
+use crate::format::encoding::tail_bytes;
 use crate::format::file_columns::{self, FileColumn};
 use crate::statistics::footer::{is_all_null, only_value};
 use crate::storage::Files;
 use crate::{FileReader, LakeError};
 
-/// Read from a file's end at first: what our footers take, for a row group or two.
-const TAIL_BYTES: usize = 64 * 1024;
 /// Chunks with at most this gap are read in one request.
 const GAP_BYTES_MAX: u64 = 64 * 1024;
 /// The overhead per value: view and validity.
@@ -36,6 +35,7 @@ pub(crate) struct Source {
     bytes: u64,
     file: FileReader,
     footer: ArrowReaderMetadata,
+    pub(super) group: usize,
     /// The columns that may have values, by field id.
     columns: BTreeMap<i32, FileColumn>,
 }
@@ -45,15 +45,16 @@ impl Source {
         self.footer.metadata()
     }
 
+    /// The row groups of a file, in their order.
     pub(crate) async fn open(
         table: &Table,
         file: &LiveFile,
         files: &Files,
-    ) -> Result<Self, LakeError> {
+    ) -> Result<Vec<Self>, LakeError> {
         let reader = FileReader::new(files, table.file_io(), &file.path, file.bytes)?.once();
         // All pages are read: where each begins need not be known, and there are thousands.
         let footer = ParquetMetaDataReader::new()
-            .with_prefetch_hint(Some(TAIL_BYTES))
+            .with_prefetch_hint(Some(tail_bytes(file.bytes) / 2))
             .with_page_index_policy(PageIndexPolicy::Skip);
         let footer = Arc::new(footer.load_and_finish(&reader, file.bytes).await?);
         let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
@@ -61,27 +62,27 @@ impl Source {
         // Texts stay where they were decoded to: what moves is their places.
         let options = ArrowReaderOptions::new().with_schema(as_views(footer.schema()));
         let footer = ArrowReaderMetadata::try_new(Arc::clone(footer.metadata()), options)?;
-        let groups = footer.metadata().row_groups();
-        let mut columns = file_columns::by_id(table.metadata(), footer.parquet_schema())?;
-        // An empty list has only null leaves, but is not null.
-        columns.retain(|_, column| {
-            let is_empty =
-                |group: &RowGroupMetaData| is_all_null(group.column(column.leaves.start));
-            column.is_nested || !groups.iter().all(is_empty)
-        });
-        Ok(Self {
-            bytes: file.bytes,
-            file: reader,
-            footer,
-            columns,
-        })
+        let all = file_columns::by_id(table.metadata(), footer.parquet_schema())?;
+        let source = |(group, chunks): (usize, &RowGroupMetaData)| {
+            let mut columns = all.clone();
+            // An empty list has only null leaves, but is not null.
+            columns.retain(|_, of| of.is_nested || !is_all_null(chunks.column(of.leaves.start)));
+            Self {
+                bytes: file.bytes,
+                file: reader.clone(),
+                footer: footer.clone(),
+                group,
+                columns,
+            }
+        };
+        let groups = footer.metadata().row_groups().iter();
+        Ok(groups.enumerate().map(source).collect())
     }
 
-    /// The chunks of a column, of all row groups and leaves.
+    /// The chunks of a column's leaves.
     fn chunks(&self, id: i32) -> impl Iterator<Item = &ColumnChunkMetaData> {
         let leaves = self.columns.get(&id).map_or(0..0, |of| of.leaves.clone());
-        let groups = self.footer.metadata().row_groups().iter();
-        groups.flat_map(move |group| &group.columns()[leaves.clone()])
+        self.metadata().row_group(self.group).columns()[leaves].iter()
     }
 
     /// Whether a column holds anything.
@@ -89,9 +90,8 @@ impl Source {
         self.columns.contains_key(&id)
     }
 
-    /// Rows of the file.
     pub(crate) fn rows(&self) -> usize {
-        usize::try_from(self.footer.metadata().file_metadata().num_rows()).unwrap_or(0)
+        usize::try_from(self.metadata().row_group(self.group).num_rows()).unwrap_or(0)
     }
 
     /// Bytes of a column in the file.
@@ -151,6 +151,7 @@ impl Source {
         let reader =
             ParquetRecordBatchReaderBuilder::new_with_metadata(chunks.clone(), self.footer.clone());
         let reader = reader
+            .with_row_groups(vec![self.group])
             .with_projection(mask)
             .with_batch_size(self.batch_rows(ids, batch))
             .with_offset(batch.from_row);

@@ -44,6 +44,11 @@ impl Target {
         &self.fields
     }
 
+    /// Whether an input has values in a column that may be left out.
+    pub(crate) fn has(&self, column: Column) -> bool {
+        self.fields.iter().any(|(id, _)| *id == schema::id(column))
+    }
+
     /// The field of a sort key.
     pub(crate) fn field(&self, id: i32) -> Option<FieldRef> {
         self.keys

@@ -16,7 +16,7 @@ use datafusion::physical_plan::metrics::ExecutionPlanMetricsSet;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use watershed_lake::{FileReader, FileToRead, LakeError, Pinned};
+use watershed_lake::{FileFilter, FileReader, FileToRead, LakeError, Pinned};
 
 use super::tickets::Ticket;
 use crate::Progress;
@@ -50,6 +50,17 @@ impl Location {
 pub(crate) struct LakeFiles {
     pub(crate) pinned: Pinned,
     pub(crate) progress: Progress,
+    /// The conditions by which the files were chosen.
+    pub(crate) filter: FileFilter,
+}
+
+/// The bytes in which the row groups of a scanned file start.
+pub(super) fn bytes_of(file: &PartitionedFile) -> Range<u64> {
+    file.range
+        .as_ref()
+        .map_or(0..file.object_meta.size, |range| {
+            range.start.cast_unsigned()..range.end.cast_unsigned()
+        })
 }
 
 impl LakeFiles {
@@ -59,14 +70,10 @@ impl LakeFiles {
     }
 
     fn part(&self, file: &PartitionedFile) -> Result<Part> {
-        let size = file.object_meta.size;
         Ok(Part {
             progress: self.progress.clone(),
             location: Location::of(file)?,
-            size,
-            range: file.range.as_ref().map_or(0..size, |range| {
-                range.start.cast_unsigned()..range.end.cast_unsigned()
-            }),
+            range: bytes_of(file),
         })
     }
 }
@@ -113,21 +120,14 @@ struct ScannedFile {
 struct Part {
     progress: Progress,
     location: Arc<Location>,
-    size: u64,
     range: Range<u64>,
 }
 
 impl Drop for Part {
     fn drop(&mut self) {
-        if !self.location.read.lock().insert(self.range.start) {
-            return;
+        if self.location.read.lock().insert(self.range.start) {
+            self.progress.read_bytes(&self.location.file, &self.range);
         }
-        // The offsets of rows are unknown; parts add up to all rows.
-        let before = |byte: u64| self.location.file.rows * byte.min(self.size) / self.size.max(1);
-        self.progress.read_part(
-            before(self.range.end) - before(self.range.start),
-            self.range.end >= self.size,
-        );
     }
 }
 

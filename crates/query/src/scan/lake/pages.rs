@@ -1,6 +1,6 @@
 //! Finds the rows of a session or an actor in lake files, before these are scanned.
 //!
-//! Files are sorted by trace, so these ids can be in any page. Searching the encoded pages is
+//! Row groups are sorted by trace, so these ids can be in any page. Searching the encoded pages is
 //! several times faster than building a string for each row and comparing it. The result may
 //! contain other rows too; the scan still applies its conditions.
 
@@ -14,13 +14,12 @@ use bytes::Bytes;
 use datafusion::datasource::physical_plan::parquet::{ParquetAccessPlan, RowGroupAccess};
 use datafusion::parquet::arrow::arrow_reader::RowSelection;
 use datafusion::parquet::basic::Encoding;
-use datafusion::parquet::bloom_filter::Sbbf;
 use datafusion::parquet::column::page::PageReader as _;
-use datafusion::parquet::file::metadata::{ColumnChunkMetaData, ParquetMetaData};
+use datafusion::parquet::file::metadata::ParquetMetaData;
 use datafusion::parquet::file::page_index::column_index::ColumnIndexMetaData;
 use datafusion::parquet::file::serialized_reader::SerializedPageReader;
 use futures::stream::{self, StreamExt as _};
-use watershed_lake::{FileReader, FileToRead, FoundRows, Pinned, RowLookup};
+use watershed_lake::{FileFilter, FileReader, FileToRead, FoundRows, Pinned, RowLookup};
 use watershed_memory::Reservation;
 use watershed_schema::Column;
 
@@ -31,6 +30,8 @@ use crate::runtime::{self, Scope, check_cancelled};
 const FILES_MAX: usize = 32;
 /// Each value is a pass over the pages.
 const VALUES_MAX: usize = 4;
+/// The row groups of a file whose requests overlap.
+pub(super) const GROUPS_AT_ONCE: usize = 16;
 const CHUNK_BYTES_MAX: u64 = 16 << 20;
 /// A page with more matches is read completely.
 const PAGE_MATCHES_MAX: usize = 64;
@@ -70,7 +71,14 @@ pub(crate) async fn select(
             column: *column,
             values: values.clone(),
         };
-        let search = Box::pin(async { lookup.in_file().await.ok_or(()) });
+        let search = Box::pin(async {
+            let filter = FileFilter {
+                ids: vec![(*column, values.clone())],
+                ..FileFilter::default()
+            };
+            let kept = pinned.row_groups(file, 0..file.size, &filter).await;
+            lookup.in_file(kept.map_err(drop)?).await.ok_or(())
+        });
         let found = pinned.rows_of(key, search).await.ok()?;
         Some((file.path.clone(), access_plan(&footer, &found)?))
     }));
@@ -124,32 +132,25 @@ struct Lookup<'a> {
 }
 
 impl Lookup<'_> {
-    async fn in_file(&self) -> Option<FoundRows> {
-        let mut groups = Vec::new();
-        for (index, group) in self.footer.row_groups().iter().enumerate() {
+    async fn in_file(&self, kept: Vec<bool>) -> Option<FoundRows> {
+        let groups = self.footer.row_groups().iter().zip(kept).enumerate();
+        let groups = Vec::from_iter(groups.map(|(index, (group, is_kept))| async move {
             let chunk = group.column(self.leaf);
             let is_prefixed = chunk.dictionary_page_offset().is_none()
                 && chunk
                     .encodings()
                     .any(|used| used == Encoding::DELTA_BYTE_ARRAY);
             let rows = usize::try_from(group.num_rows()).ok()?;
-            // With one row group, the lake has already checked the Bloom filter.
-            if self.footer.num_row_groups() > 1 && self.is_absent(chunk).await == Some(true) {
-                groups.push(Vec::new());
-            } else if is_prefixed {
-                groups.push(self.in_group(index, rows).await?);
-            } else {
-                groups.push(Vec::from_iter(std::iter::once(0..rows)));
+            if is_kept && is_prefixed {
+                return self.in_group(index, rows).await;
             }
-        }
-        Some(groups.into())
-    }
-
-    async fn is_absent(&self, chunk: &ColumnChunkMetaData) -> Option<bool> {
-        let offset = u64::try_from(chunk.bloom_filter_offset()?).ok()?;
-        let length = u64::try_from(chunk.bloom_filter_length()?).ok()?;
-        let filter = Sbbf::from_bytes(&self.read(offset, length).await?.0).ok()?;
-        Some(!self.values.iter().any(|value| filter.check(value.as_str())))
+            Some(Vec::from_iter(is_kept.then_some(0..rows)))
+        }));
+        let found: Vec<_> = stream::iter(groups)
+            .buffered(GROUPS_AT_ONCE)
+            .collect()
+            .await;
+        found.into_iter().collect()
     }
 
     async fn in_group(&self, group: usize, rows: usize) -> Option<Vec<Range<usize>>> {

@@ -1,6 +1,5 @@
 //! Takes an optimized scan apart, and builds it again over some of its files.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -16,17 +15,22 @@ use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::physical_expr::projection::ProjectionExprs;
 use datafusion::physical_plan::PhysicalExpr;
 use serde::{Deserialize, Serialize};
-use watershed_lake::{FileToRead, Pinned};
+use watershed_lake::{FileFilter, FileToRead, Pinned};
+use watershed_schema::TenantId;
 
-use super::files::Location;
+use super::files::{Location, bytes_of};
 use super::source::TenantSource;
 use super::{Scan, grouped};
+use crate::Progress;
 use crate::plans::Plan;
 
 /// The leaf of a plan that reads the lake.
 pub(crate) struct LakeScan<'a> {
     pub(crate) config: &'a FileScanConfig,
     pub(crate) pinned: &'a Pinned,
+    pub(crate) tenant: &'a TenantId,
+    pub(crate) filter: &'a FileFilter,
+    pub(crate) progress: &'a Progress,
 }
 
 /// The row groups of a file that start within some bytes.
@@ -41,33 +45,39 @@ impl<'a> LakeScan<'a> {
     pub(crate) fn of(node: &'a Plan) -> Option<Self> {
         let source = node.downcast_ref::<DataSourceExec>()?.data_source();
         let config = source.downcast_ref::<FileScanConfig>()?;
-        let pinned = &config
-            .file_source
-            .downcast_ref::<TenantSource>()?
-            .files
-            .pinned;
+        let source = config.file_source.downcast_ref::<TenantSource>()?;
         let mut files = config.file_groups.iter().flat_map(|group| group.iter());
         let is_lookup = files.any(|file| file.extensions.get::<ParquetAccessPlan>().is_some());
-        (!is_lookup).then_some(Self { config, pinned })
+        (!is_lookup).then_some(Self {
+            config,
+            pinned: &source.files.pinned,
+            tenant: &source.tenant,
+            filter: &source.files.filter,
+            progress: &source.files.progress,
+        })
     }
 
-    /// Each file once, however many partitions read a part of it.
-    pub(crate) fn files(&self) -> Result<Vec<FileToRead>> {
-        let mut files = BTreeMap::new();
-        for file in self
-            .config
-            .file_groups
-            .iter()
-            .flat_map(|group| group.iter())
-        {
-            files.insert(&file.object_meta.location, Location::of(file)?.file.clone());
+    /// The parts that it reads, by path. Those that are adjacent are one.
+    pub(crate) fn parts(&self) -> Result<Vec<FilePart>> {
+        let groups = self.config.file_groups.iter();
+        let mut files = Vec::from_iter(groups.flat_map(|group| group.iter()));
+        files.sort_by_key(|file| (&file.object_meta.location, bytes_of(file).start));
+        let mut parts = Vec::<FilePart>::new();
+        for scanned in files {
+            let (file, bytes) = (Location::of(scanned)?.file.clone(), bytes_of(scanned));
+            match parts.last_mut() {
+                Some(last) if last.bytes.end == bytes.start && last.file.path == file.path => {
+                    last.bytes.end = bytes.end;
+                }
+                _ => parts.push(FilePart { file, bytes }),
+            }
         }
-        Ok(files.into_values().collect())
+        Ok(parts)
     }
 }
 
 impl Scan<'_> {
-    /// A scan with expressions that the optimizer of another node has pushed into it.
+    /// A scan with expressions that the optimizer has pushed into another one.
     pub(crate) fn rebuild(
         &self,
         runtime: &RuntimeEnv,
@@ -91,8 +101,8 @@ impl Scan<'_> {
             .try_pushdown_projection(projection)?;
         let source =
             source.ok_or_else(|| internal_datafusion_err!("the scan takes no projection"))?;
-        let config =
-            FileScanConfigBuilder::new(url, source).with_file_groups(grouped(files, partitions));
+        let config = FileScanConfigBuilder::new(url, source)
+            .with_file_groups(grouped(self.in_pieces(files)?, partitions));
         Ok(DataSourceExec::from_data_source(config.build()))
     }
 }

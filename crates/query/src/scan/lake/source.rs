@@ -23,11 +23,11 @@ use datafusion::physical_plan::metrics::ExecutionPlanMetricsSet;
 use datafusion::physical_plan::{DisplayFormatType, PhysicalExpr, SortOrderPushdownResult};
 use datafusion_datasource::morsel::{MorselPlan, MorselPlanner, Morselizer};
 use object_store::ObjectStore;
-use watershed_lake::FileToRead;
+use watershed_lake::{FileToRead, FoundRows};
 use watershed_schema::TenantId;
 
 use super::adapter::{Dictionaries, SharedDictionaries};
-use super::files::{LakeFiles, Location};
+use super::files::{LakeFiles, Location, bytes_of};
 use super::words::Words;
 use super::{conditions, pages, read_ahead, tenant_rows};
 
@@ -36,7 +36,7 @@ use super::{conditions, pages, read_ahead, tenant_rows};
 pub(super) struct TenantSource {
     parquet: Arc<dyn FileSource>,
     pub(super) files: Arc<LakeFiles>,
-    tenant: TenantId,
+    pub(super) tenant: TenantId,
     read_ahead: Arc<read_ahead::Shared>,
 }
 
@@ -176,7 +176,8 @@ struct Opener {
 
 impl Morselizer for Opener {
     fn plan_file(&self, file: PartitionedFile) -> Result<Box<dyn MorselPlanner>> {
-        if self.words.is_none() && self.owns(&Location::of(&file)?.file) {
+        let is_whole = file.range.is_none() && self.files.filter.ids.is_empty();
+        if is_whole && self.words.is_none() && self.owns(&Location::of(&file)?.file) {
             return self.own.plan_file(file);
         }
         Ok(Box::new(Step::Select(self.clone(), Box::new(file))))
@@ -193,13 +194,26 @@ impl Opener {
         Ok(Box::new(Step::Done))
     }
 
-    /// Restricts a file to the rows that may have the words, and to those of the tenant.
+    /// Restricts a file to the slices that may match, to the rows that may have the words, and to those of the tenant.
     async fn select(self, mut file: PartitionedFile) -> Result<Box<dyn MorselPlanner>> {
         let (pinned, location) = (&self.files.pinned, Location::of(&file)?);
         let (stored, is_own) = (&location.file, self.owns(&location.file));
-        let mut found = Vec::new();
+        let external = |error| DataFusionError::External(Box::new(error));
+        let groups = pinned.row_groups(stored, bytes_of(&file), &self.files.filter);
+        let groups = groups.await.map_err(external)?;
+        let footer = pinned.scan_footer(&stored.path, stored.size).await;
+        let footer = footer.map_err(external)?;
+        let rows = footer
+            .row_groups()
+            .iter()
+            .zip(&groups)
+            .map(|(group, is_kept)| {
+                let all = 0..usize::try_from(group.num_rows()).unwrap_or(0);
+                Vec::from_iter(is_kept.then_some(all))
+            });
+        let mut found = vec![rows.collect::<FoundRows>()];
         if let Some(words) = &self.words {
-            found.extend(words.rows(pinned, stored).await?);
+            found.extend(words.rows(pinned, stored, &groups).await?);
         }
         if found.iter().any(|rows| rows.iter().all(Vec::is_empty)) {
             return self.skip(&file);
@@ -208,8 +222,6 @@ impl Opener {
             found.push(tenant_rows::find(pinned, stored, &self.tenant).await?);
         }
         for rows in found {
-            let footer = pinned.scan_footer(&stored.path, stored.size).await;
-            let footer = footer.map_err(|error| DataFusionError::External(Box::new(error)))?;
             let mut rows = pages::access_plan(&footer, &rows)
                 .ok_or_else(|| internal_datafusion_err!("a row group has a negative length"))?;
             let wanted = file.extensions.get::<ParquetAccessPlan>();

@@ -1,6 +1,6 @@
 //! Finds a tenant's rows in a file that several tenants share.
 //!
-//! Our files are sorted by tenant, so the page index decides all but the pages at the two ends.
+//! Our row groups are sorted by tenant, so the page index decides all but the pages at the two ends.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -15,11 +15,12 @@ use datafusion::parquet::arrow::arrow_reader::{
 use datafusion::parquet::arrow::{ParquetRecordBatchStreamBuilder, ProjectionMask};
 use datafusion::parquet::file::metadata::ParquetMetaData;
 use datafusion::parquet::file::page_index::column_index::ColumnIndexMetaData;
-use futures::TryStreamExt as _;
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use watershed_lake::{FileToRead, FoundRows, LakeError, Pinned, RowLookup};
 use watershed_schema::{Column, TenantId};
 
 use super::files::LakeFile;
+use super::pages::GROUPS_AT_ONCE;
 use crate::runtime::check_cancelled;
 
 /// Exactly the tenant's rows in a file. They are cached.
@@ -66,14 +67,18 @@ impl Search<'_> {
     async fn in_file(&self) -> Result<FoundRows> {
         let mut leaves = self.footer.file_metadata().schema_descr().columns().iter();
         let leaf = leaves.position(|leaf| leaf.path().parts() == [Column::Ns.name()]);
-        let mut groups = Vec::new();
-        for (index, group) in self.footer.row_groups().iter().enumerate() {
-            groups.push(match (leaf, usize::try_from(group.num_rows())) {
-                (Some(leaf), Ok(rows @ 1..)) => self.in_group(index, leaf, rows).await?,
-                _ => Vec::new(),
-            });
-        }
-        Ok(groups.into())
+        let groups = self.footer.row_groups().iter().enumerate();
+        let groups = Vec::from_iter(groups.map(|(index, group)| async move {
+            match (leaf, usize::try_from(group.num_rows())) {
+                (Some(leaf), Ok(rows @ 1..)) => self.in_group(index, leaf, rows).await,
+                _ => Ok(Vec::new()),
+            }
+        }));
+        let found: Vec<_> = stream::iter(groups)
+            .buffered(GROUPS_AT_ONCE)
+            .try_collect()
+            .await?;
+        Ok(found.into())
     }
 
     async fn in_group(&self, group: usize, leaf: usize, rows: usize) -> Result<Vec<Range<usize>>> {

@@ -45,13 +45,16 @@ impl Words {
         (all.probes() > 0 && runtime::applies(Optimization::WordIndex)).then(|| Self(Arc::new(all)))
     }
 
-    /// The rows of a file that may match; `None` if its index cannot tell.
+    /// The rows of some row groups that may match; `None` if its index cannot tell.
     pub(super) async fn rows(
         &self,
         pinned: &Pinned,
         file: &FileToRead,
+        groups: &[bool],
     ) -> Result<Option<FoundRows>> {
-        let found = pinned.rows_with_words(file, &self.0).await;
+        let found = pinned
+            .rows_with_words(file, &self.0, |group| groups[group])
+            .await;
         found.map_err(|error| DataFusionError::External(Box::new(error)))
     }
 }

@@ -3,7 +3,7 @@
 use datafusion::parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use fastrand::Rng;
 use watershed_lake::{CompactionLimits, DeleteFilter};
-use watershed_query::Optimization::{self, DerivedColumns, JsonKeySearch};
+use watershed_query::Optimization::{self, CachedStates, DerivedColumns, JsonKeySearch};
 use watershed_schema::{Column, Epoch};
 
 use super::merged::{ROWS, Table, local, run};
@@ -145,7 +145,7 @@ async fn derived_columns_replace_their_source_in_conditions_groups_and_aggregate
             destroyed.engine(&[DerivedColumns]),
         );
         let on = destroyed.engine(&[]);
-        let distributed = cluster(&on).remove(0);
+        let distributed = cluster(&destroyed.engine(&[CachedStates])).remove(0);
         for sql in STATEMENTS {
             let expected = run(&plain, sql).await.expect(sql);
             assert_eq!(run(&on, sql).await.expect(sql), expected, "{sql}");

@@ -31,17 +31,19 @@ impl Table {
     async fn left_in(&self, file: &FileToRead, condition: &WordCondition) -> Vec<usize> {
         let pinned = self.0.restarted_lake().await.pin().await.expect("pins");
         let Some(groups) = pinned
-            .rows_with_words(file, condition)
+            .rows_with_words(file, condition, |_| true)
             .await
             .expect("reads")
         else {
             return (0..usize::try_from(file.rows).expect("few")).collect();
         };
-        let rows = groups.iter().enumerate().flat_map(|(group, ranges)| {
-            let rows = ranges.iter().flat_map(Range::clone);
-            rows.map(move |row| group * GROUP_ROWS + row)
-        });
-        rows.collect()
+        let footer = pinned.footer(&file.path, file.size).await.expect("reads");
+        let (mut rows, mut first) = (Vec::new(), 0);
+        for (ranges, group) in groups.iter().zip(footer.row_groups()) {
+            rows.extend(ranges.iter().flat_map(Range::clone).map(|row| first + row));
+            first += usize::try_from(group.num_rows()).expect("few");
+        }
+        rows
     }
 
     async fn left(&self, condition: &WordCondition) -> Vec<usize> {
@@ -207,7 +209,7 @@ async fn word_index_with_a_flipped_bit_hides_no_row() {
         std::fs::write(local(&file), damaged).unwrap();
         let left = table.left_in(&file, &condition).await;
         assert!(left.contains(&100) && left.contains(&101), "{left:?}");
-        noticed += usize::from(left.len() >= GROUP_ROWS);
+        noticed += usize::from(left.len() >= GROUP_ROWS / 2);
     }
     assert!(noticed > 45, "{noticed}");
 }
@@ -243,16 +245,11 @@ async fn word_of_another_tenant_changes_neither_result_nor_error() {
     // The other tenant's first row shares a block with the last one of ours.
     let table = Table::numbered(300).await;
     let limits = CompactionLimits::default();
-    let first = DeleteFilter::Tenant {
+    let one = DeleteFilter::Tenant {
         ns: "default".to_owned(),
-        rows: Some("user 0".to_owned()).into(),
+        rows: Some("user 290".to_owned()).into(),
     };
-    table
-        .0
-        .lake
-        .delete(&first, &limits, Epoch(1))
-        .await
-        .unwrap();
+    table.0.lake.delete(&one, &limits, Epoch(1)).await.unwrap();
     assert_eq!(table.left(&message("req300")).await, [298, 299]);
     let engine = table.engine(&[]);
     for condition in [

@@ -1,18 +1,20 @@
-//! The functions that may travel, with their parameters.
+//! The functions that may travel to another node or name a cached state, with their parameters.
 //!
 //! A name is not enough: our checked versions have the names of DataFusion's functions. A function
 //! is sent only if its description yields an equal one.
 
+mod input;
+
+use std::io;
 use std::sync::{Arc, OnceLock};
 
 use datafusion::common::{Result, not_impl_datafusion_err, not_impl_err};
 use datafusion::execution::{FunctionRegistry as _, TaskContext};
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF, WindowUDF};
 use datafusion_proto::physical_plan::PhysicalExtensionCodec;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::fragment::Input;
-use super::messages::{decode, encode};
 use crate::functions::percentile::Percentile;
 use crate::functions::window_funnel::Form;
 use crate::functions::window_funnel::attempt::Rules;
@@ -24,6 +26,16 @@ use crate::plans::Plan;
 use crate::semantics::checked_sum::CHECKED_SUM;
 use crate::semantics::dates;
 use crate::upstream::window_frames::OverFrame;
+
+pub(crate) use input::Input;
+
+pub(crate) fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {
+    bincode::Options::serialize(bincode::options(), value).map_err(io::Error::other)
+}
+
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
+    bincode::Options::deserialize(bincode::options(), bytes).map_err(io::Error::other)
+}
 
 #[derive(Serialize, Deserialize)]
 enum Scalar {
@@ -59,16 +71,16 @@ enum Window {
 
 /// Encodes and decodes the functions of one operator, and the references to its inputs.
 #[derive(Clone, Debug)]
-pub(super) struct Codec {
+pub(crate) struct Codec {
     /// The functions that every node has. A session may have others, such as those of PostgreSQL.
-    pub(super) registry: &'static TaskContext,
+    pub(crate) registry: &'static TaskContext,
     /// Set by the first function that resolves persons.
-    pub(super) links: Arc<OnceLock<Arc<Links>>>,
-    pub(super) inputs: Vec<Plan>,
+    pub(crate) links: Arc<OnceLock<Arc<Links>>>,
+    pub(crate) inputs: Vec<Plan>,
 }
 
 impl Codec {
-    pub(super) fn new(links: Option<Arc<Links>>) -> Self {
+    pub(crate) fn new(links: Option<Arc<Links>>) -> Self {
         static REGISTRY: OnceLock<Arc<TaskContext>> = OnceLock::new();
         Self {
             registry: REGISTRY

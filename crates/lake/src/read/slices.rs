@@ -1,0 +1,134 @@
+//! The row groups of a file, which are its slices of time if we have merged it.
+
+use std::ops::Range;
+
+use parquet::basic::ConvertedType;
+use parquet::file::metadata::{ParquetMetaData, RowGroupMetaData};
+use parquet::file::statistics::Statistics;
+use watershed_schema::Column;
+
+use crate::format::bloom::{self, BLOCK_BYTES, Wanted};
+use crate::{FileFilter, FileToRead, LakeError, Pinned};
+
+/// Each value is a request for each row group.
+const PROBED_VALUES_MAX: usize = 8;
+
+/// A row group.
+#[derive(Clone, Debug)]
+pub struct Slice {
+    /// Bytes in which only this row group starts. Those of all slices cover the file.
+    pub bytes: Range<u64>,
+    /// The byte at which it starts.
+    pub start: u64,
+    /// Its first and last `timestamp`, if every row has one.
+    pub times_us: Option<(i64, i64)>,
+}
+
+/// The position by which DataFusion assigns a row group to a range of bytes.
+fn start_of(group: &RowGroupMetaData) -> u64 {
+    let first = group.columns().first();
+    let offset = first.map(|of| (of.dictionary_page_offset()).unwrap_or(of.data_page_offset()));
+    offset.unwrap_or(0).cast_unsigned()
+}
+
+fn times_of(footer: &ParquetMetaData, group: usize) -> Option<(i64, i64)> {
+    let mut leaves = footer.file_metadata().schema_descr().columns().iter();
+    let leaf = leaves.position(|leaf| leaf.name() == Column::Timestamp.name())?;
+    let chunk = footer.row_group(group).column(leaf);
+    let is_micros = chunk.column_descr().converted_type() == ConvertedType::TIMESTAMP_MICROS;
+    match chunk.statistics()? {
+        Statistics::Int64(of) if is_micros && of.null_count_opt() == Some(0) => {
+            Some((*of.min_opt()?, *of.max_opt()?))
+        }
+        _ => None,
+    }
+}
+
+impl Pinned {
+    /// The rows of the longest slice that a merge aims at.
+    #[must_use]
+    pub fn slice_rows_max(&self) -> u64 {
+        2 * self.files.layout().slice_rows_min as u64
+    }
+
+    /// The slices of a file. It is one slice if its row groups are out of order.
+    ///
+    /// # Errors
+    /// When the file cannot be read or is no Parquet.
+    pub async fn slices(&self, file: &FileToRead) -> Result<Vec<Slice>, LakeError> {
+        let footer = self.scan_footer(&file.path, file.size).await?;
+        let starts = footer.row_groups().iter().map(start_of);
+        let mut starts = Vec::from_iter(starts.chain([file.size]));
+        if !starts.is_sorted_by(|a, b| a < b) {
+            let (bytes, start, times_us) = (0..file.size, 0, file.statistics.times_us());
+            return Ok(vec![Slice {
+                bytes,
+                start,
+                times_us,
+            }]);
+        }
+        starts[0] = 0;
+        let slice = |(group, ends): (usize, &[u64])| Slice {
+            bytes: ends[0]..ends[1],
+            start: start_of(footer.row_group(group)),
+            times_us: times_of(&footer, group),
+        };
+        Ok(starts.windows(2).enumerate().map(slice).collect())
+    }
+
+    /// For each row group, whether it starts within `bytes` and may have the filter's times and ids.
+    /// It takes one round of requests.
+    ///
+    /// # Errors
+    /// When the file cannot be read or is no Parquet.
+    pub async fn row_groups(
+        &self,
+        file: &FileToRead,
+        bytes: Range<u64>,
+        filter: &FileFilter,
+    ) -> Result<Vec<bool>, LakeError> {
+        let footer = self.scan_footer(&file.path, file.size).await?;
+        let is_in_time = |(first, last): (i64, i64)| {
+            filter.from_us.is_none_or(|from| from <= last)
+                && filter.to_us.is_none_or(|to| first < to)
+        };
+        let groups = || footer.row_groups().iter().enumerate();
+        let mut kept = Vec::from_iter(groups().map(|(at, group)| {
+            bytes.contains(&start_of(group)) && times_of(&footer, at).is_none_or(is_in_time)
+        }));
+        // The filter of a single row group has already let the file pass.
+        let ids = Wanted::of(if kept.len() > 1 { &filter.ids } else { &[] });
+        let (mut probes, mut blocks) = (Vec::new(), Vec::new());
+        for wanted in ids.iter().filter(|of| of.values.len() <= PROBED_VALUES_MAX) {
+            for (at, group) in groups().filter(|(at, _)| kept[*at]) {
+                let stored = bloom::range_in(group.columns(), wanted.column);
+                if let Some((start, count)) = stored.and_then(|of| blocks_of(&footer, &of)) {
+                    probes.push((at, wanted));
+                    blocks.extend(wanted.values.iter().map(|value| {
+                        let from = start + value.block(count) * BLOCK_BYTES as u64;
+                        from..from + BLOCK_BYTES as u64
+                    }));
+                }
+            }
+        }
+        if !blocks.is_empty() {
+            let blocks = self.reader(&file.path, file.size)?.read(&blocks).await?;
+            let mut blocks = blocks.iter();
+            for (at, wanted) in probes {
+                let probed = wanted.values.iter().zip(&mut blocks);
+                let found = probed.filter(|(value, block)| value.may_be_in_block(block));
+                kept[at] &= found.count() > 0;
+            }
+        }
+        Ok(kept)
+    }
+}
+
+/// The start and the number of a filter's blocks. Our writer makes a power of two of them, after a
+/// header that is shorter than one.
+fn blocks_of(footer: &ParquetMetaData, filter: &Range<u64>) -> Option<(u64, u32)> {
+    let count = u32::try_from((filter.end - filter.start) / BLOCK_BYTES as u64).ok()?;
+    let is_ours = (footer.file_metadata().created_by())?.starts_with("parquet-rs");
+    let start = filter.end - u64::from(count) * BLOCK_BYTES as u64;
+    (is_ours && count.is_power_of_two() && start > filter.start).then_some((start, count))
+}

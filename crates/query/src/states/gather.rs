@@ -1,0 +1,343 @@
+//! Finds the states of a scan's units in the cache, or computes and keeps them.
+//!
+//! The state of a period or a file is merged from those of its parts. One that is too large to keep
+//! goes to the query as it is made, and so do the other parts of the units above it.
+
+use std::sync::Arc;
+
+use arrow::array::RecordBatch;
+use bytes::Bytes;
+use datafusion::common::runtime::SpawnedTask;
+use datafusion::common::{DataFusionError, Result, exec_datafusion_err};
+use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::physical_plan::stream::RecordBatchReceiverStream;
+use futures::future::BoxFuture;
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use tokio::sync::{Semaphore, mpsc};
+use watershed_lake::{FileFilter, Pinned};
+use watershed_memory::Reservation;
+
+use super::recipe::Recipe;
+use super::stored;
+use super::times::Times;
+use super::units::{Rows, Unit};
+use crate::Progress;
+use crate::limits::checkpoint;
+use crate::plans::Plan;
+use crate::runtime::{Scope, check_cancelled, cores, width};
+use crate::scan::lake::portable::{FilePart, LakeScan};
+
+/// In a bucket, a scan takes a turn for this much of a file.
+const TURN_BYTES: u64 = 2 << 20;
+/// The memory of a turn.
+const TURN_MEMORY_BYTES: usize = 4 << 20;
+/// The rows of a state may be this many times as large as the largest that is kept.
+const COMPRESSION: usize = 2;
+
+/// The states of one scan.
+#[derive(Debug)]
+pub(crate) struct Gather {
+    pub(super) recipe: Arc<Recipe>,
+    pub(super) times: Times,
+    pub(super) filter: FileFilter,
+    pub(super) pinned: Pinned,
+    pub(super) parts: Vec<FilePart>,
+    pub(super) progress: Progress,
+    /// Whether no query waits. Then one scan runs at a time, and only uncut units are computed.
+    pub(super) is_ahead: bool,
+}
+
+impl Gather {
+    pub(super) fn of(scan: &LakeScan<'_>, recipe: Recipe, times: Times) -> Result<Self> {
+        Ok(Self {
+            recipe: Arc::new(recipe),
+            times,
+            filter: scan.filter.clone(),
+            pinned: scan.pinned.clone(),
+            parts: scan.parts()?,
+            progress: scan.progress.clone(),
+            is_ahead: false,
+        })
+    }
+
+    pub(crate) fn start(self: Arc<Self>, context: Arc<TaskContext>) -> SendableRecordBatchStream {
+        let mut states = RecordBatchReceiverStream::builder(Arc::clone(&self.recipe.schema), 1);
+        let turns = match self.pinned.requests_max() {
+            _ if self.is_ahead => 1,
+            Some(requests) => {
+                let fitting = Scope::current().spare_bytes() / TURN_MEMORY_BYTES;
+                requests.min(fitting).max(cores())
+            }
+            None => cores(),
+        };
+        let run = Arc::new(Run {
+            gather: self,
+            context,
+            out: states.tx(),
+            turns,
+            scans: Semaphore::new(turns),
+            files: Semaphore::new(turns),
+        });
+        states.spawn(async move { run.all().await });
+        states.build()
+    }
+}
+
+/// The rows of a state that is small enough to keep, and their memory.
+struct State {
+    batches: Vec<RecordBatch>,
+    memory: Reservation,
+}
+
+/// The outcome of a plan for a state.
+enum Computed {
+    Whole(State),
+    /// Its first rows, and the others.
+    TooLarge(State, SendableRecordBatchStream),
+}
+
+impl State {
+    fn empty() -> Self {
+        Self {
+            batches: Vec::new(),
+            memory: Scope::current().reservation(),
+        }
+    }
+
+    /// Returns whether the state is still within the limit, and within the memory that is free.
+    fn add(&mut self, batch: RecordBatch, bytes_max: usize) -> bool {
+        let bytes = width::of_batch(&batch);
+        let fits = self.memory.bytes() + bytes <= bytes_max && self.memory.try_grow(bytes).is_ok();
+        if !fits {
+            self.memory.force_grow(bytes);
+        }
+        self.batches.push(batch);
+        fits
+    }
+}
+
+struct Run {
+    gather: Arc<Gather>,
+    context: Arc<TaskContext>,
+    out: mpsc::Sender<Result<RecordBatch>>,
+    turns: usize,
+    scans: Semaphore,
+    /// The files whose slices are in progress.
+    files: Semaphore,
+}
+
+impl Run {
+    async fn all(self: &Arc<Self>) -> Result<()> {
+        let gather = &*self.gather;
+        let now_us = chrono::Utc::now().timestamp_micros();
+        let units = Unit::all(&gather.parts, gather.times, now_us);
+        self.merged(&units, false, false).await.map(drop)
+    }
+
+    fn key(&self, unit: &Unit) -> u128 {
+        let both = [self.gather.recipe.key.0, unit.hash].map(u128::to_le_bytes);
+        xxhash_rust::xxh3::xxh3_128(both.as_flattened())
+    }
+
+    fn bytes_max(&self) -> usize {
+        let spare = Scope::current().spare_bytes() / self.turns;
+        spare.min(COMPRESSION * self.gather.pinned.states().state_bytes_max())
+    }
+
+    fn cached(&self, unit: &Unit) -> Result<Option<State>> {
+        let Gather { recipe, pinned, .. } = &*self.gather;
+        let Some(bytes) = pinned.states().get(&recipe.tenant, self.key(unit)) else {
+            return Ok(None);
+        };
+        let mut state = State::empty();
+        if let Some(batch) = stored::decode(&bytes, &recipe.schema)? {
+            state.add(batch, usize::MAX);
+        }
+        Ok(Some(state))
+    }
+
+    /// A unit that the range cuts serves only the same range.
+    fn keep(&self, unit: &Unit, state: &State, is_spare: bool) -> Result<()> {
+        let Gather { recipe, pinned, .. } = &*self.gather;
+        let bytes: Bytes = stored::encode(&state.batches, &recipe.schema)?;
+        if bytes.len() <= pinned.states().state_bytes_max() {
+            let paths = unit.parts().into_iter().map(|part| part.file.path.as_str());
+            let (key, is_spare) = (self.key(unit), is_spare || !unit.times.is_unbounded());
+            pinned
+                .states()
+                .insert((&recipe.tenant, key), bytes, paths, is_spare);
+        }
+        Ok(())
+    }
+
+    async fn send(&self, state: State) -> Result<()> {
+        for batch in state.batches {
+            let sent = self.out.send(Ok(batch)).await;
+            sent.map_err(|_closed| exec_datafusion_err!("the query has ended"))?;
+        }
+        Ok(())
+    }
+
+    /// Sends the states of these units, or, if it `joins` them and they are small, returns them as one.
+    async fn merged(
+        self: &Arc<Self>,
+        units: &[Unit],
+        joins: bool,
+        are_slices: bool,
+    ) -> Result<Option<State>> {
+        let states = units
+            .iter()
+            .map(|unit| self.state(unit, are_slices, are_slices && joins));
+        let mut states = stream::iter(Vec::from_iter(states)).buffer_unordered(self.turns + 1);
+        let (mut held, mut count) = (joins.then(State::empty), 0);
+        while let Some(state) = states.try_next().await? {
+            count += 1;
+            held = match (held, state) {
+                (Some(held), Some(state)) => self.joined(held, state, count == units.len()).await?,
+                (Some(alone), None) | (None, Some(alone)) => {
+                    self.send(alone).await.map(|()| None)?
+                }
+                (None, None) => None,
+            };
+        }
+        Ok(held)
+    }
+
+    /// Merges at the end, and before that when the rows have grown too large.
+    async fn joined(&self, mut held: State, more: State, is_last: bool) -> Result<Option<State>> {
+        let (mut fits, bytes_max) = (true, self.bytes_max());
+        for batch in more.batches {
+            fits &= held.add(batch, bytes_max);
+        }
+        if fits && (!is_last || held.batches.len() < 2) {
+            return Ok(Some(held));
+        }
+        let plan = self.gather.recipe.over_states(held.batches)?;
+        let merged = self.compute(plan).await?;
+        match self.unless_too_large(merged).await? {
+            Some(large) if !is_last && large.memory.bytes() > bytes_max / 2 => {
+                self.send(large).await.map(|()| None)
+            }
+            other => Ok(other),
+        }
+    }
+
+    /// The state of a unit; `None` if it was sent instead.
+    fn state<'a>(
+        self: &'a Arc<Self>,
+        unit: &'a Unit,
+        is_slice: bool,
+        is_spare: bool,
+    ) -> BoxFuture<'a, Result<Option<State>>> {
+        Box::pin(async move {
+            check_cancelled()?;
+            let state = match (self.cached(unit)?, &unit.rows) {
+                (Some(state), _) => Some(state),
+                (None, Rows::Period(units)) => {
+                    let state = self.merged(units, true, false).await?;
+                    state
+                        .iter()
+                        .try_for_each(|state| self.keep(unit, state, false))?;
+                    return Ok(state);
+                }
+                (None, Rows::Slices(part)) => self.of_slices(unit, part).await?,
+                (None, Rows::Scanned(part)) => self.of_rows(part, unit.times, is_spare).await?,
+            };
+            for FilePart { file, bytes } in unit.parts().into_iter().filter(|_| !is_slice) {
+                self.gather.progress.read_bytes(file, bytes);
+            }
+            Ok(state)
+        })
+    }
+
+    async fn of_slices(self: &Arc<Self>, unit: &Unit, part: &FilePart) -> Result<Option<State>> {
+        let _open = self.files.acquire().await;
+        let slices = self.gather.pinned.slices(&part.file).await;
+        let mut slices = slices.map_err(|error| DataFusionError::External(Box::new(error)))?;
+        if slices.len() < 2 {
+            return self.of_rows(part, unit.times, false).await;
+        }
+        slices.retain(|slice| part.bytes.contains(&slice.start));
+        let units = Vec::from_iter(slices.into_iter().filter_map(|slice| {
+            let (file, bytes) = (part.file.clone(), slice.bytes);
+            let cutting = unit.times.cutting(slice.times_us)?;
+            Some(Unit::of_part(
+                FilePart { file, bytes },
+                cutting,
+                Rows::Scanned,
+            ))
+        }));
+        let state = self.merged(&units, unit.times.is_unbounded(), true).await?;
+        state
+            .iter()
+            .try_for_each(|state| self.keep(unit, state, false))?;
+        Ok(state)
+    }
+
+    /// The scan is a task, so that those who wait for its state do not depend on this query's reader.
+    async fn of_rows(
+        self: &Arc<Self>,
+        part: &FilePart,
+        times: Times,
+        is_spare: bool,
+    ) -> Result<Option<State>> {
+        if self.gather.is_ahead && !times.is_unbounded() {
+            return Ok(None);
+        }
+        let wanted = 1 + (part.bytes.end - part.bytes.start) / TURN_BYTES;
+        let most = u32::try_from(self.turns / cores()).unwrap_or(1).max(1);
+        let turns = u32::try_from(wanted).unwrap_or(most).min(most);
+        let _turns = self.scans.acquire_many(turns).await;
+        let (run, part) = (Arc::clone(self), part.clone());
+        let task = SpawnedTask::spawn(async move {
+            let Gather { recipe, pinned, .. } = &*run.gather;
+            let unit = Unit::of_part(part.clone(), times, Rows::Scanned);
+            let _claim = pinned.states().claim(run.key(&unit)).await;
+            if let Some(state) = run.cached(&unit)? {
+                return Ok(Computed::Whole(state));
+            }
+            let plan = recipe.over_rows(pinned, &[part], times, &run.context)?;
+            let computed = run.compute(plan).await?;
+            if let Computed::Whole(state) = &computed {
+                run.keep(&unit, state, is_spare)?;
+            }
+            Ok::<_, DataFusionError>(computed)
+        });
+        let joined = task.join_unwind().await;
+        let computed =
+            joined.map_err(|error| DataFusionError::ExecutionJoin(Box::new(error)))??;
+        self.unless_too_large(computed).await
+    }
+
+    async fn compute(&self, plan: Plan) -> Result<Computed> {
+        let mut batches = checkpoint::insert(plan)?.execute(0, Arc::clone(&self.context))?;
+        let (mut state, bytes_max) = (State::empty(), self.bytes_max());
+        while let Some(batch) = batches.try_next().await? {
+            if !state.add(
+                stored::relabelled(&batch, &self.gather.recipe.schema)?,
+                bytes_max,
+            ) {
+                return Ok(Computed::TooLarge(state, batches));
+            }
+        }
+        Ok(Computed::Whole(state))
+    }
+
+    /// Sends a state that is too large. The rest is computed by a task, so that several cores can work.
+    async fn unless_too_large(&self, computed: Computed) -> Result<Option<State>> {
+        let (first, mut rest) = match computed {
+            Computed::Whole(state) => return Ok(Some(state)),
+            Computed::TooLarge(first, rest) => (first, rest),
+        };
+        self.send(first).await?;
+        let (out, schema) = (self.out.clone(), Arc::clone(&self.gather.recipe.schema));
+        let task = SpawnedTask::spawn(async move {
+            while let Some(batch) = rest.try_next().await?
+                && out.send(stored::relabelled(&batch, &schema)).await.is_ok()
+            {}
+            Ok(None)
+        });
+        let joined = task.join_unwind().await;
+        joined.map_err(|error| DataFusionError::ExecutionJoin(Box::new(error)))?
+    }
+}
