@@ -13,3 +13,4 @@ mod node;
 mod outage;
 mod programs;
 mod promtool;
+mod spread;

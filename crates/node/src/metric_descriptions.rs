@@ -114,7 +114,7 @@ describe! {
     /// Size of the lake's caches on disk. `kind`: data, filters.
     watershed_lake_cache_disk_bytes: gauge by kind;
     /// Lookups that the lake's caches answered. `kind`: data (blocks of 64 KiB), filters, footers,
-    /// manifests, metadata.
+    /// manifests, metadata, states.
     watershed_lake_cache_hits_total: counter by kind;
     /// Lookups that they did not answer.
     watershed_lake_cache_misses_total: counter by kind;
@@ -170,6 +170,8 @@ describe! {
     watershed_rule_evaluations_total: counter by result;
     /// Time by which the earliest unfinished evaluation of a rule is overdue.
     watershed_rule_lag_seconds: gauge;
+    /// Queries of alert rules that this node has answered for the leader.
+    watershed_rule_queries_for_leader_total: counter;
     /// Alert rules that fail or are more than a minute behind, and groups that cannot be loaded or stored.
     watershed_rules_unhealthy: gauge;
     /// 1 if the local replica is in contact with a leader (without a local replica: if there is a

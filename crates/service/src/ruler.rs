@@ -6,6 +6,7 @@
 
 mod group;
 mod jobs;
+mod others;
 mod output;
 mod tenant;
 
@@ -15,6 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 use watershed_cluster::ControlView;
@@ -52,7 +54,8 @@ struct Tasks {
 }
 
 impl Service {
-    /// Evaluates the rules of all tenants while this node leads the control group.
+    /// Evaluates the rules of all tenants while this node leads the control group, and otherwise runs
+    /// queries for the leader.
     pub async fn run_rules(&self) -> Infallible {
         if self.parts.are_rules_paused {
             tracing::warn!("this node evaluates no alert rules, because of alerts.paused");
@@ -60,6 +63,13 @@ impl Service {
         }
         let shares = Share::new(self.memory());
         let service = self.with_engine(self.parts.engine.clone().with_concurrency(QUERIES_MAX));
+        tokio::select! {
+            never = service.schedule_rules(&shares) => never,
+            never = others::serve(&service, &shares).then(|()| std::future::pending()) => never,
+        }
+    }
+
+    async fn schedule_rules(&self, shares: &Share) -> Infallible {
         let (node, mut tenants, mut seen) =
             (&self.parts.node, BTreeMap::<String, Tasks>::new(), None);
         loop {
@@ -81,7 +91,7 @@ impl Service {
                 .flat_map(|one| one.groups.values())
                 .any(|task| task.handle.is_finished());
             if seen.replace(view.objects.changes()) != seen || has_ended {
-                service.start_groups(&view, &shares, &mut tenants);
+                self.start_groups(&view, shares, &mut tenants);
             }
         }
     }
@@ -112,7 +122,11 @@ impl Service {
                 continue;
             };
             let tasks = tenants.entry(tenant.to_owned()).or_insert_with(|| Tasks {
-                tenant: Arc::new(Tenant::new(id, shares.beside())),
+                tenant: Arc::new(Tenant::new(
+                    id,
+                    shares.beside(),
+                    view.current_nodes().count(),
+                )),
                 groups: BTreeMap::new(),
             });
             let task = tasks.groups.entry(name.clone()).or_insert_with(|| {

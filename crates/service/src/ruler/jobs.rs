@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout};
 use watershed_access::{Access, Refusal};
-use watershed_alerts::{Matches, Rule, RuleState, Sample};
+use watershed_alerts::{Group, Matches, Rule, RuleState, Sample};
 use watershed_lake::storage::health;
 use watershed_memory::request;
 use watershed_panels::Labels;
 
+use super::others;
 use super::tenant::Tenant;
 use crate::alerts::{Evaluator, SLOW_MS};
 
@@ -48,11 +49,12 @@ impl Due {
 pub(super) type Evaluated = (Arc<Rule>, Result<Matches, Refusal>, i64);
 
 /// Evaluates one rule, or several that count searches. A rule that turns out to be slow gives up its
-/// place in the fast lane while it runs.
+/// place in the fast lane while it runs. With their `group`, another node may run the query.
 pub(super) async fn evaluate(
     evaluator: &Arc<Evaluator>,
     tenant: &Tenant,
     rules: Vec<Due>,
+    group: Option<Group>,
     to_ms: i64,
     is_slow: bool,
 ) -> Vec<Evaluated> {
@@ -64,7 +66,14 @@ pub(super) async fn evaluate(
     .acquire()
     .await;
     let began = Instant::now();
-    let mut work = Box::pin(results(evaluator, &rules, to_ms));
+    let mut work = Box::pin(async {
+        let mut found = None;
+        if let Some(group) = &group {
+            let all = Vec::from_iter(rules.iter().map(|due| &*due.rule));
+            found = others::ask(&evaluator.service, &tenant.id, group, &all, to_ms).await;
+        }
+        results(evaluator, &rules, found.unwrap_or_default(), to_ms).await
+    });
     let results = match timeout(Duration::from_millis(SLOW_MS.unsigned_abs() / 2), &mut work).await
     {
         Ok(results) => results,
@@ -89,10 +98,10 @@ pub(super) async fn evaluate(
 async fn results(
     evaluator: &Arc<Evaluator>,
     rules: &[Due],
+    mut counted: Vec<Vec<Sample>>,
     to_ms: i64,
 ) -> Vec<Result<Matches, Refusal>> {
-    let mut counted = Vec::new();
-    if rules.len() > 1 {
+    if counted.is_empty() && rules.len() > 1 {
         let (own, all) = (Arc::clone(evaluator), rules.to_vec());
         let count = async move {
             let rules = Vec::from_iter(all.iter().map(|due| &*due.rule));

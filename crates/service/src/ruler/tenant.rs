@@ -11,6 +11,9 @@ use watershed_schema::TenantId;
 use crate::alerts::{Held, Share, now_ms};
 use crate::objects::SILENCE;
 
+/// Half of the queries that the rules of all tenants run at once on a node.
+const FAST_MAX: usize = 8;
+
 pub(super) struct Tenant {
     pub(super) id: TenantId,
     /// The evaluations that run at once. Slow rules wait only for each other.
@@ -23,10 +26,10 @@ pub(super) struct Tenant {
 }
 
 impl Tenant {
-    pub(super) fn new(id: TenantId, share: Share) -> Self {
+    pub(super) fn new(id: TenantId, share: Share, nodes: usize) -> Self {
         Self {
             id,
-            fast_lane: Semaphore::new(2),
+            fast_lane: Semaphore::new((2 * nodes).clamp(2, FAST_MAX)),
             slow_lane: Semaphore::new(1),
             computing: Semaphore::new(1),
             silences: Mutex::new((0, Arc::default(), share.hold())),

@@ -57,10 +57,13 @@ impl Runner {
             (self.running).extend(all.iter().map(|due| Job::Evaluate(due.rule.key.clone())));
             let (evaluator, tenant) = (Arc::clone(&self.evaluator), Arc::clone(&self.tenant));
             let to_ms = at_ms - self.group.query_offset.0;
+            // A rule that fails or is slow would run on both nodes.
+            let is_quick = !is_slow && self.state.rules[&all[0].rule.key].error.is_empty();
+            let group = is_quick.then(|| self.group.clone());
             self.jobs.spawn(async move {
                 Done::Evaluated(
                     at_ms,
-                    jobs::evaluate(&evaluator, &tenant, all, to_ms, is_slow).await,
+                    jobs::evaluate(&evaluator, &tenant, all, group, to_ms, is_slow).await,
                 )
             });
         }
