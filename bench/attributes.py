@@ -42,6 +42,10 @@ STATEMENTS = {
     "facet": f"SELECT service_name, event_name, count(*) FROM events WHERE {{range}} AND {CUSTOMER} GROUP BY 1, 2 ORDER BY 1, 2",
     "newest": f"SELECT span_id, event_name FROM events WHERE {{range}} AND {CUSTOMER} ORDER BY timestamp DESC LIMIT 200",
     "group_by_resource": "SELECT {r[k8s/pod/name]}, count(*) FROM events WHERE {range} GROUP BY 1 ORDER BY 1",
+    "operations": "SELECT event_name, count(*), round(max(duration_ms)) FROM events WHERE {range} AND service_name = 'service3' "
+    "GROUP BY 1 ORDER BY 1",
+    "volume": "SELECT service_name, CAST(extract(hour FROM timestamp) AS INT), count(*) FROM events WHERE {range} "
+    "GROUP BY 1, 2 ORDER BY 1, 2",
     "filter_by_resource": "SELECT count(*) FROM events WHERE {range} AND {r[k8s/pod/name]} = 'name-3-1'",
 }
 ACCESS = {"watershed": "json_get({}, '{}')", "map": "{}['{}']", "json": "{}.{}.:String"}

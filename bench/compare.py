@@ -16,6 +16,8 @@ from engines import Engine, open_clickhouse, open_duckdb
 from node import print_report, serve
 
 SETTINGS = [
+    # The other engines scan in each run.
+    "lake.state_cache=0",
     "query_deadline=10m",
     "archive_rows=500000",
     "archive_bytes=256MiB",

@@ -3,7 +3,7 @@
     python bench/dashboards.py target/release/watershed FOLDER [--events 10000000] [--each]
 
 The events are those of debugging.py, and stay in FOLDER; the next run continues them. `first` has empty
-caches. Before each refresh, 30 s of further events are sent. Prints JSON.
+caches, and `again` a range that has moved by 30 s. Before each refresh, 30 s of further events are sent. Prints JSON.
 """
 
 import argparse
@@ -22,8 +22,6 @@ from otlp import SETTINGS, send
 
 SERVER = 'span_kind="SPAN_KIND_SERVER"'
 SPANS, LOGS = "event_type:trace", "event_type:log"
-# The console asks again for this much of what it has, because events may be late.
-MARGIN_MS = 120_000
 REFRESHES, REFRESH_S = 10, 30
 QUERIES: dict[str, tuple[str, dict[str, Any]]] = {
     "spans": ("number", {"search": SPANS}),
@@ -56,12 +54,12 @@ QUERIES: dict[str, tuple[str, dict[str, Any]]] = {
 PANELS = [{"title": title, "display": display, "query": query} for title, (display, query) in QUERIES.items()]
 
 
-def measure(node: Node, bucket: Bucket, panels: list[dict[str, Any]], end_s: int, known_s: int = 0) -> dict[str, Any]:
+def measure(node: Node, bucket: Bucket, panels: list[dict[str, Any]], end_s: int) -> dict[str, Any]:
     bounds = [datetime.fromtimestamp(s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ") for s in (end_s - 3600, end_s)]
     request = {"panels": panels, "from": bounds[0], "to": bounds[1]}
     bucket.wait_until_quiet()
     with bucket.measure(node) as result:
-        lines = node.call("/v1/panels", request | ({"known_until_ms": known_s * 1000 - MARGIN_MS} if known_s else {}))
+        lines = node.call("/v1/panels", request)
     for line in map(json.loads, lines.splitlines()):
         if "error" in line or not (line["data"]["series"] or line["data"].get("rows")):
             sys.exit(f"{panels[line['index']]['title']}: {line}")
@@ -69,14 +67,14 @@ def measure(node: Node, bucket: Bucket, panels: list[dict[str, Any]], end_s: int
 
 
 def refreshes(node: Node, bucket: Bucket, events: int, end_s: int) -> list[dict[str, Any]]:
-    """The last three, which no longer read the files of the first hour for their charts."""
+    """The last three."""
     count = events // 5_000
     signals = {name: requests(name, count, end_s * 10**9) for name in ("traces", "logs")}
     found = []
     for known_s in range(end_s, end_s + REFRESHES * REFRESH_S, REFRESH_S):
         for name, bodies in signals.items():
             send(node, f"/v1/{name}", islice(bodies, count * REFRESH_S // 3600 + 1))
-        found.append(measure(node, bucket, PANELS, known_s + REFRESH_S, known_s))
+        found.append(measure(node, bucket, PANELS, known_s + REFRESH_S))
     return found[-3:]
 
 
@@ -93,11 +91,11 @@ def main(binary: str, folder: Path, events: int, each: bool) -> None:
     shutil.rmtree(folder / "data/lake-cache", ignore_errors=True)
     with serve_bucket(folder / "s3") as bucket, serve(binary, folder / "data", bucket.settings) as node:
         report["first"] = measure(node, bucket, PANELS, end_s)
-        report["again"] = measure(node, bucket, PANELS, end_s)
+        report["again"] = measure(node, bucket, PANELS, end_s + REFRESH_S)
         report["refreshes"] = refreshes(node, bucket, report["events"], end_s)
         end_s += REFRESHES * REFRESH_S
         for panel in PANELS if each else []:
-            runs = [measure(node, bucket, [panel], end_s, known_s) for known_s in (0, end_s - REFRESH_S)]
+            runs = [measure(node, bucket, [panel], end_s + moved_s) for moved_s in (0, REFRESH_S)]
             report[panel["title"]] = f"{runs[0]['cpu_ms']} ms of CPU, {runs[1]['cpu_ms']} ms for a refresh"
         print_report(report | {"peak_mib": node.peak_mib()})
 

@@ -1,9 +1,10 @@
 """Times Services, Errors and log patterns over one hour of spans, logs and exceptions.
 
-    python bench/debugging.py target/release/watershed FOLDER [--events 10000000]
+    python bench/debugging.py target/release/watershed FOLDER [--events 10000000] [--history-days 0]
 
 A trace passes through 3 of 30 services, and has 7 spans and 3 logs; one in 50 fails.
-The events stay in FOLDER for the next run. Prints JSON.
+Each earlier day has a twentieth as many events. A request runs once after a restart, and then with
+its range moved by 30 s each time. The events stay in FOLDER for the next run. Prints JSON.
 """
 
 import argparse
@@ -24,7 +25,8 @@ from otlp import SETTINGS, send
 
 HOUR_NS = 3600 * 10**9
 SERVICES, CHAIN, REQUEST_TRACES, TRACE_EVENTS = 30, 3, 500, 10
-PATHS = ["/v1/services", "/v1/errors", "/v1/logs/patterns", "/v1/services/map", "/v1/search/traces"]
+NEWEST = "newest 100 with a frequent word"
+PATHS = ["/v1/services", "/v1/errors", "/v1/logs/patterns", "/v1/services/map", "/v1/search/traces", NEWEST]
 NOUNS = ["order", "cart", "invoice", "product", "coupon", "address", "review", "shipment"]
 MESSAGES = [
     "loaded {} NUMBER in NUMBER ms",
@@ -113,40 +115,45 @@ def requests(signal: str, count: int, first_ns: int) -> Iterator[bytes]:
         )
 
 
-def timed(node: Node, path: str, rounds: int) -> dict[str, Any]:
-    times, cpu_ms, size = [], node.cpu_ms(), 0
-    for _ in range(rounds):
-        began = time.monotonic()
-        size = len(node.call(path))
+def timed(node: Node, path: str, start_s: int, rounds: int) -> dict[str, Any]:
+    times, cpu_ms = [], []
+    for moved_s in range(0, 30 * rounds, 30):
+        first, last = (datetime.fromtimestamp(start_s + moved_s + s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ") for s in (0, 3600))
+        began, before = time.monotonic(), node.cpu_ms()
+        if path == NEWEST:
+            node.sql(f"SELECT * FROM events WHERE has_word(log_message, 'cache') AND timestamp < '{last}' ORDER BY timestamp DESC LIMIT 100")
+        else:
+            node.call(f"{path}?from={first}&to={last}")
         times.append(round((time.monotonic() - began) * 1000))
-    return {
-        "first_ms": times[0],
-        "median_ms": statistics.median(times),
-        "cpu_ms": round((node.cpu_ms() - cpu_ms) / rounds),
-        "bytes": size,
-    }
+        cpu_ms.append(round(node.cpu_ms() - before))
+    return {"first_ms": times[0], "first_cpu_ms": cpu_ms[0], "moved_cpu_ms": statistics.median(cpu_ms[1:])}
 
 
-def fill(node: Node, events: int) -> None:
+def fill(node: Node, events: int, history_days: int = 0) -> None:
     count = max(1, events // (REQUEST_TRACES * TRACE_EVENTS))
     # Files settle only when their hour is over.
     first_ns = (time.time_ns() // HOUR_NS - 2) * HOUR_NS
     for signal in ["traces", "logs"]:
+        for day in range(history_days, 0, -1):
+            send(node, f"/v1/{signal}", requests(signal, max(1, count // 20), first_ns - day * 24 * HOUR_NS))
         send(node, f"/v1/{signal}", requests(signal, count, first_ns))
     node.wait_until_archived()
     node.run("lake", "maintain")
 
 
-def main(binary: str, folder: Path, events: int, rounds: int, paths: list[str]) -> None:
+def main(binary: str, folder: Path, events: int, history_days: int, rounds: int, paths: list[str]) -> None:
     is_new = not folder.exists()
     with serve(binary, folder, SETTINGS) as node:
         if is_new:
-            fill(node, events)
-        sql = "SELECT count(*) AS n, CAST(date_trunc('hour', min(timestamp)) AS BIGINT) / 1000000 AS s FROM events"
+            fill(node, events, history_days)
+        sql = "SELECT count(*) AS n, CAST(date_trunc('hour', max(timestamp)) AS BIGINT) / 1000000 AS s FROM events"
         [stored] = json.loads(node.run("query", "--format", "json", sql))
-        bounds = [datetime.fromtimestamp(stored["s"] + s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ") for s in (0, 3600)]
         report = {"events": stored["n"], "lake": node.lake_size(stored["n"])}
-        print_report(report | {path: timed(node, f"{path}?from={bounds[0]}&to={bounds[1]}", rounds) for path in paths})
+    for path in paths:
+        with serve(binary, folder, SETTINGS) as node:
+            node.sql("SELECT id FROM events WHERE timestamp < '2000-01-01'")
+            report[path] = timed(node, path, stored["s"], rounds)
+    print_report(report)
 
 
 if __name__ == "__main__":
@@ -154,6 +161,7 @@ if __name__ == "__main__":
     parser.add_argument("binary")
     parser.add_argument("folder", type=Path)
     parser.add_argument("--events", type=int, default=10_000_000)
+    parser.add_argument("--history-days", type=int, default=0)
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--paths", nargs="+", default=PATHS)
     main(**vars(parser.parse_args()))

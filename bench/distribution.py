@@ -79,7 +79,7 @@ def main(binary: str, folder: Path, days: int, sizes: list[int]) -> None:
         work = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=folder)))
         bucket = stack.enter_context(serve_bucket(work / "s3"))
         (work / "secret").write_text("the secret of a benchmark")
-        settings = [*SETTINGS, *bucket.settings, "lake.catalog=cluster"]
+        settings = [*SETTINGS, *bucket.settings, "lake.catalog=cluster", "lake.state_cache=0"]
         subprocess.check_output([binary, "restore", backup, f"--data-dir={work / '0'}", *(f"--set={one}" for one in settings)])
         nodes: list[Node] = []
         first, results, report = free_address(), {}, {}

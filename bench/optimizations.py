@@ -42,8 +42,7 @@ REQUESTS = {
     "word_index": f"SELECT count(*) {LAKE} AND has_word(log_message, '{{run}}')",
     "hot_ids": f"SELECT count(properties) {HOT} AND id = 'event-{LAKE_DAYS}-{{run}}'",
     "header_counts": "SELECT count(*) FROM events",
-    "manifest_counts": "SELECT count(*) FROM events",
-    "time_buckets": "SELECT date_trunc('day', timestamp), count(*) FROM events_at('2200-01-01') GROUP BY 1 ORDER BY 1",
+    "cached_states": "SELECT date_trunc('day', timestamp), count(*) FROM events_at('2200-01-01') GROUP BY 1 ORDER BY 1",
     "file_constants": f"SELECT count(*) {LAKE} AND service_name = 'shop'",
     "dictionaries": f"SELECT count(*) {LAKE} AND regexp_like(lower(event_name), '^s.*p$')",
     "derived_columns": f"SELECT properties.plan, count(*) {LAKE} GROUP BY 1 ORDER BY 1",
@@ -108,7 +107,7 @@ def measure(nodes: list[Node], name: str) -> list[float]:
 
 
 def check_use(node: Node, name: str) -> None:
-    if not REQUESTS[name].startswith("trace "):
+    if not REQUESTS[name].startswith("trace ") and name != "cached_states":
         rows = json.loads(ask(node, "EXPLAIN ANALYZE " + REQUESTS[name].format(run=0, session=session(0))))
         if name not in rows[-1]["plan"].split(", "):
             sys.exit(f"{name}: the statement uses only {rows[-1]}")
@@ -129,8 +128,10 @@ def main(binary: str, names: list[str]) -> None:
         shutil.copytree(folder, copy, dirs_exist_ok=True)
         print("| optimization | on (CPU ms) | off (CPU ms) | off / on |\n|---|---|---|---|")
         for name in names:
+            # Cached states would hide the others.
+            settings = KEEPING if name == "cached_states" else [*KEEPING, "lake.state_cache=0"]
             without = {"WATERSHED_DISABLED_OPTIMIZATIONS": name}
-            with serve(binary, folder, KEEPING) as first, serve(binary, copy, KEEPING, without) as second:
+            with serve(binary, folder, settings) as first, serve(binary, copy, settings, without) as second:
                 on, off = measure([first, second], name)
             print(f"| `{name}` | {on:.1f} | {off:.1f} | {off / on:.2f} |", flush=True)
 
