@@ -7,7 +7,6 @@ mod needs;
 mod person_id;
 mod read_links;
 pub(crate) mod row;
-pub(crate) mod unused;
 
 use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::common::{JoinType, Result};

@@ -6,3 +6,4 @@ pub(crate) mod operands;
 mod row_hashes;
 pub(crate) mod single_phase;
 pub(crate) mod substring;
+pub(crate) mod unused_columns;

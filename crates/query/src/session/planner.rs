@@ -10,6 +10,7 @@ use datafusion::prelude::DataFrame;
 use watershed_memory::Reservation;
 
 use crate::limits::{batch_size, checkpoint, expansion};
+use crate::optimizer::unused_columns;
 use crate::runtime::{Scope, threads};
 use crate::upstream::top_groups;
 
@@ -50,7 +51,8 @@ impl Planner {
         let nodes = expansion::expanded_nodes(&plan)?;
         let _memory = scope.reserve(nodes * NODE_BYTES)?;
         let is_large = nodes > LARGE_NODES;
-        let plan = threads::compute(is_large, || scope.while_folding(|| state.optimize(&plan)))?;
+        let optimize = || state.optimize(&unused_columns::of_scan(plan)?);
+        let plan = threads::compute(is_large, || scope.while_folding(optimize))?;
         let options = state.config_mut().options_mut();
         options.execution.batch_size = scope.limit_batch_rows(batch_size::of(&plan)?);
         // A round-robin queue grows while one thread is slow, and a few batches of very wide rows would

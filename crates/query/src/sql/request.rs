@@ -15,6 +15,7 @@ use super::params::{self, Param};
 use super::{guard, syntax};
 use crate::computed::{self, Needs};
 use crate::metrics::function::{PROMQL, PromqlFunction};
+use crate::optimizer::unused_columns;
 use crate::runtime::threads;
 use crate::scan::events::Events;
 use crate::scan::time_travel::{EVENTS_AT, EventsAt};
@@ -167,7 +168,7 @@ impl Request {
             return stored;
         }
         Box::pin(self.register_computed(session, &needs, false)).await?;
-        computed::unused::remove(plan(parse(state)?).await?).map_err(failed)
+        unused_columns::of_view(plan(parse(state)?).await?).map_err(failed)
     }
 
     /// Adds computed columns to the table `events`, and perhaps the table `persons`.
