@@ -61,13 +61,18 @@ pub(crate) fn session(state: SessionStateBuilder) -> SessionContext {
     planners.insert(0, Arc::new(json_syntax::JsonOperators));
     let state = state
         .with_expr_planners(planners)
-        .with_scalar_functions(SessionStateDefaults::default_scalar_functions())
+        .with_scalar_functions(SCALARS.clone())
         .with_higher_order_functions(SessionStateDefaults::default_higher_order_functions())
-        .with_aggregate_functions(SessionStateDefaults::default_aggregate_functions())
+        .with_aggregate_functions(AGGREGATES.clone())
         .with_window_functions(SessionStateDefaults::default_window_functions())
         .with_table_function_list(SessionStateDefaults::default_table_functions());
-    let session = SessionContext::new_with_state(state.build());
-    for function in [
+    SessionContext::new_with_state(state.build())
+}
+
+// All sessions share these. A function that is made twice differs from itself, and then its plans
+// are neither cached nor distributed.
+static SCALARS: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
+    let shared = [
         &JSON_GET,
         &JSON_NUMBER,
         &json_syntax::JSON_EXTRACT,
@@ -84,22 +89,27 @@ pub(crate) fn session(state: SessionStateBuilder) -> SessionContext {
         &grouping::FORMER_FINGERPRINT,
         &grouping::EXCEPTION_CULPRIT,
         &grouping::LOG_TEMPLATE,
-    ] {
-        session.register_udf(function.as_ref().clone());
-    }
-    session.register_udf(has_word::function());
-    session.register_udf(spans::duration_bucket());
-    session.register_udf(json_get::has::JsonHas::default().into());
-    session.register_udaf(value_counts::function());
-    for function in spans::aggregates() {
-        session.register_udaf(function);
-    }
-    session.register_udf(signum().as_ref().clone().with_aliases(["sign"]));
-    for function in [&EXACT_SUM, &WINDOW_FUNNEL, &COHORT_RETENTION] {
-        session.register_udaf(function.as_ref().clone());
-    }
-    session
-}
+    ];
+    let others = [
+        has_word::function(),
+        spans::duration_bucket(),
+        json_get::has::JsonHas::default().into(),
+        signum().as_ref().clone().with_aliases(["sign"]),
+    ];
+    let mut all = SessionStateDefaults::default_scalar_functions();
+    all.extend(shared.map(|function| Arc::clone(function)));
+    all.extend(others.map(Arc::new));
+    all
+});
+static AGGREGATES: LazyLock<Vec<Arc<AggregateUDF>>> = LazyLock::new(|| {
+    let mut all = SessionStateDefaults::default_aggregate_functions();
+    all.push(Arc::new(value_counts::function()));
+    all.extend(spans::aggregates().map(Arc::new));
+    all.extend(
+        [&EXACT_SUM, &WINDOW_FUNNEL, &COHORT_RETENTION].map(|function| Arc::clone(function)),
+    );
+    all
+});
 
 /// The names of all SQL functions, sorted.
 #[must_use]
