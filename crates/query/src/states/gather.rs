@@ -2,6 +2,9 @@
 //!
 //! The state of a period or a file is merged from those of its parts. One that is too large to keep
 //! goes to the query as it is made, and so do the other parts of the units above it.
+//!
+//! Each unit is a task. A future that its parent does not poll would keep its place in the queue of
+//! a channel, a semaphore or a shared load, and block those behind it, the parent included.
 
 use std::sync::Arc;
 
@@ -131,7 +134,8 @@ impl Run {
         let gather = &*self.gather;
         let now_us = chrono::Utc::now().timestamp_micros();
         let units = Unit::all(&gather.parts, gather.times, now_us);
-        self.merged(&units, false, false).await.map(drop)
+        let units = units.into_iter().map(Arc::new).collect();
+        self.merged(units, false, false).await.map(drop)
     }
 
     fn key(&self, unit: &Unit) -> u128 {
@@ -181,19 +185,25 @@ impl Run {
     /// Sends the states of these units, or, if it `joins` them and they are small, returns them as one.
     async fn merged(
         self: &Arc<Self>,
-        units: &[Unit],
+        units: Vec<Arc<Unit>>,
         joins: bool,
         are_slices: bool,
     ) -> Result<Option<State>> {
-        let states = units
-            .iter()
-            .map(|unit| self.state(unit, are_slices, are_slices && joins));
-        let mut states = stream::iter(Vec::from_iter(states)).buffer_unordered(self.turns + 1);
-        let (mut held, mut count) = (joins.then(State::empty), 0);
-        while let Some(state) = states.try_next().await? {
-            count += 1;
+        let (mut held, mut left) = (joins.then(State::empty), units.len());
+        let run = Arc::clone(self);
+        let task = move |unit| {
+            let state = Arc::clone(&run).state(unit, are_slices, are_slices && joins);
+            SpawnedTask::spawn(state).join_unwind()
+        };
+        let mut states = stream::iter(units)
+            .map(task)
+            .buffer_unordered(self.turns + 1);
+        while let Some(state) = states.next().await {
+            let state =
+                state.map_err(|error| DataFusionError::ExecutionJoin(Box::new(error)))??;
+            left -= 1;
             held = match (held, state) {
-                (Some(held), Some(state)) => self.joined(held, state, count == units.len()).await?,
+                (Some(held), Some(state)) => self.joined(held, state, left == 0).await?,
                 (Some(alone), None) | (None, Some(alone)) => {
                     self.send(alone).await.map(|()| None)?
                 }
@@ -223,18 +233,19 @@ impl Run {
     }
 
     /// The state of a unit; `None` if it was sent instead.
-    fn state<'a>(
-        self: &'a Arc<Self>,
-        unit: &'a Unit,
+    fn state(
+        self: Arc<Self>,
+        unit: Arc<Unit>,
         is_slice: bool,
         is_spare: bool,
-    ) -> BoxFuture<'a, Result<Option<State>>> {
+    ) -> BoxFuture<'static, Result<Option<State>>> {
         Box::pin(async move {
             check_cancelled()?;
+            let unit = &*unit;
             let state = match (self.cached(unit)?, &unit.rows) {
                 (Some(state), _) => Some(state),
                 (None, Rows::Period(units)) => {
-                    let state = self.merged(units, true, false).await?;
+                    let state = self.merged(units.clone(), true, false).await?;
                     state
                         .iter()
                         .try_for_each(|state| self.keep(unit, state, false))?;
@@ -261,22 +272,18 @@ impl Run {
         let units = Vec::from_iter(slices.into_iter().filter_map(|slice| {
             let (file, bytes) = (part.file.clone(), slice.bytes);
             let cutting = unit.times.cutting(slice.times_us)?;
-            Some(Unit::of_part(
-                FilePart { file, bytes },
-                cutting,
-                Rows::Scanned,
-            ))
+            let unit = Unit::of_part(FilePart { file, bytes }, cutting, Rows::Scanned);
+            Some(Arc::new(unit))
         }));
-        let state = self.merged(&units, unit.times.is_unbounded(), true).await?;
+        let state = self.merged(units, unit.times.is_unbounded(), true).await?;
         state
             .iter()
             .try_for_each(|state| self.keep(unit, state, false))?;
         Ok(state)
     }
 
-    /// The scan is a task, so that those who wait for its state do not depend on this query's reader.
     async fn of_rows(
-        self: &Arc<Self>,
+        &self,
         part: &FilePart,
         times: Times,
         is_spare: bool,
@@ -288,24 +295,19 @@ impl Run {
         let most = u32::try_from(self.turns / cores()).unwrap_or(1).max(1);
         let turns = u32::try_from(wanted).unwrap_or(most).min(most);
         let _turns = self.scans.acquire_many(turns).await;
-        let (run, part) = (Arc::clone(self), part.clone());
-        let task = SpawnedTask::spawn(async move {
-            let Gather { recipe, pinned, .. } = &*run.gather;
-            let unit = Unit::of_part(part.clone(), times, Rows::Scanned);
-            let _claim = pinned.states().claim(run.key(&unit)).await;
-            if let Some(state) = run.cached(&unit)? {
-                return Ok(Computed::Whole(state));
-            }
-            let plan = recipe.over_rows(pinned, &[part], times, &run.context)?;
-            let computed = run.compute(plan).await?;
-            if let Computed::Whole(state) = &computed {
-                run.keep(&unit, state, is_spare)?;
-            }
-            Ok::<_, DataFusionError>(computed)
-        });
-        let joined = task.join_unwind().await;
-        let computed =
-            joined.map_err(|error| DataFusionError::ExecutionJoin(Box::new(error)))??;
+        let Gather { recipe, pinned, .. } = &*self.gather;
+        let unit = Unit::of_part(part.clone(), times, Rows::Scanned);
+        let claim = pinned.states().claim(self.key(&unit)).await;
+        if let Some(state) = self.cached(&unit)? {
+            return Ok(Some(state));
+        }
+        let plan = recipe.over_rows(pinned, std::slice::from_ref(part), times, &self.context)?;
+        let computed = self.compute(plan).await?;
+        if let Computed::Whole(state) = &computed {
+            self.keep(&unit, state, is_spare)?;
+        }
+        // Other queries must not wait for the reader of this one.
+        drop(claim);
         self.unless_too_large(computed).await
     }
 
@@ -323,21 +325,21 @@ impl Run {
         Ok(Computed::Whole(state))
     }
 
-    /// Sends a state that is too large. The rest is computed by a task, so that several cores can work.
+    /// Sends a state that is too large.
     async fn unless_too_large(&self, computed: Computed) -> Result<Option<State>> {
         let (first, mut rest) = match computed {
             Computed::Whole(state) => return Ok(Some(state)),
             Computed::TooLarge(first, rest) => (first, rest),
         };
         self.send(first).await?;
-        let (out, schema) = (self.out.clone(), Arc::clone(&self.gather.recipe.schema));
-        let task = SpawnedTask::spawn(async move {
-            while let Some(batch) = rest.try_next().await?
-                && out.send(stored::relabelled(&batch, &schema)).await.is_ok()
-            {}
-            Ok(None)
-        });
-        let joined = task.join_unwind().await;
-        joined.map_err(|error| DataFusionError::ExecutionJoin(Box::new(error)))?
+        let schema = &self.gather.recipe.schema;
+        while let Some(batch) = rest.try_next().await?
+            && self
+                .out
+                .send(stored::relabelled(&batch, schema))
+                .await
+                .is_ok()
+        {}
+        Ok(None)
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::hash::Hash as _;
+use std::sync::Arc;
 
 use xxhash_rust::xxh3::Xxh3;
 
@@ -25,7 +26,7 @@ pub(super) struct Unit {
 #[derive(Debug)]
 pub(super) enum Rows {
     /// The units of a period that has ended.
-    Period(Vec<Unit>),
+    Period(Vec<Arc<Unit>>),
     /// A file whose slices have states of their own.
     Slices(FilePart),
     /// The rows of one scan.
@@ -76,7 +77,7 @@ impl Unit {
 
     pub(super) fn parts(&self) -> Vec<&FilePart> {
         match &self.rows {
-            Rows::Period(units) => units.iter().flat_map(Self::parts).collect(),
+            Rows::Period(units) => units.iter().flat_map(|unit| unit.parts()).collect(),
             Rows::Slices(part) | Rows::Scanned(part) => vec![part],
         }
     }
@@ -109,7 +110,7 @@ fn in_periods(
             all.push(Unit {
                 hash: hasher.digest128(),
                 times: Times::default(),
-                rows: Rows::Period(units),
+                rows: Rows::Period(units.into_iter().map(Arc::new).collect()),
             });
         } else {
             all.extend(units);

@@ -257,6 +257,51 @@ async fn results_that_depend_on_more_than_the_rows_are_not_cached() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn aggregates_with_our_own_functions_are_cached() {
+    let table = Table::of_traces(ROWS).await;
+    let engine = table.engine(&[]);
+    let requests =
+        "_requests(actor_id, NULL, NULL, 1, duration_ms, is_error, is_request, sample_weight)";
+    let values = [
+        requests,
+        "count(*) FILTER (WHERE has_word(log_message, 'paid'))",
+        "max(_duration_bucket(duration_ms))",
+        "min(error_fingerprint), min(log_template(log_message)), min(http_route)",
+    ];
+    for (before, value) in (0..).zip(values) {
+        let sql = format!("SELECT count(*), {value} FROM events");
+        run(&engine, &sql).await.expect(&sql);
+        let cached = engine.queries_using(Optimization::CachedStates);
+        assert_eq!(cached, before + 1, "{sql}");
+    }
+}
+
+/// The slices at the start of the range go straight to the query, while other files are scanned.
+#[tokio::test(flavor = "multi_thread")]
+async fn busy_queries_with_cut_and_whole_files_all_end() {
+    let mut world = World::new(1, STATE_CACHE_BYTES_DEFAULT).await;
+    for hour in [0, 0, 0, 0, 1, 2] {
+        world.add(hour * HOUR_US);
+        world.archive().await;
+    }
+    let limits = CompactionLimits::default();
+    world.cold.lake.compact(&limits, Epoch(1)).await.unwrap();
+    let (lake, deadline) = (Arc::new(world.cold.lake.clone()), Duration::from_secs(60));
+    let engine = Engine::new(world.hot, Some(lake), Limits { deadline, ..LIMITS });
+    let count = async |n: u32| {
+        let sql = format!(
+            "SELECT count(*) FROM events WHERE timestamp > to_timestamp_micros(0) AND id <> '{n}'"
+        );
+        run(&engine, &sql).await.expect(&sql)
+    };
+    let expected = count(0).await;
+    for round in 1..40 {
+        let counts = futures::future::join_all((0..6).map(|n| count(6 * round + n))).await;
+        assert_eq!(counts, vec![expected.clone(); 6]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn large_states_count_against_the_query_and_are_not_kept() {
     let mut world = World::new(1, 1 << 20).await;
     for hour in 0..4 {
