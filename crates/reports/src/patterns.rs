@@ -1,7 +1,7 @@
 //! Log messages, grouped by their templates (`docs/logs.md`).
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -10,7 +10,7 @@ use watershed_query::QueryError;
 use watershed_sources::LEVELS;
 
 use crate::Reader;
-use crate::selection::{Axis, MICROS, Selection, trend};
+use crate::selection::{Axis, MICROS, Selection, list, time, trend};
 
 /// The templates that are merged; rarer ones are left out.
 const TEMPLATES_MAX: usize = 5_000;
@@ -52,6 +52,9 @@ struct LogPattern {
     search: String,
     /// The values of `log_template(log_message)` that it consists of.
     variants: Vec<String>,
+    /// The time of the example.
+    #[serde(skip)]
+    last_us: i64,
 }
 
 /// A template in the range and in the one before it.
@@ -63,8 +66,14 @@ struct Row {
     /// Null for those of the previous range.
     levels: Vec<Option<String>>,
     services: Vec<Option<String>>,
-    example: Option<String>,
+    last_us: i64,
     trend: Vec<u64>,
+}
+
+#[derive(Deserialize)]
+struct Example {
+    template: String,
+    example: String,
 }
 
 impl Reader {
@@ -81,11 +90,41 @@ impl Reader {
         patterns.sort_by_key(|pattern| Reverse(pattern.count));
         let is_truncated = has_more || patterns.len() > PATTERNS_MAX;
         patterns.truncate(PATTERNS_MAX);
+        self.add_examples(selection, &mut patterns).await?;
         Ok(LogPatterns {
             axis: selection.axis(),
             patterns,
             is_truncated,
         })
+    }
+
+    /// Replaces each example, which is a template, by its last line.
+    /// Settled files have the templates, so counting needs no messages.
+    async fn add_examples(
+        &self,
+        selection: &Selection,
+        patterns: &mut [LogPattern],
+    ) -> Result<(), QueryError> {
+        let Some(from_us) = patterns.iter().map(|pattern| pattern.last_us).min() else {
+            return Ok(());
+        };
+        let times = Vec::from_iter(patterns.iter().map(|pattern| time(pattern.last_us)));
+        let sql = format!(
+            "SELECT log_template(log_message) AS template, left(min(log_message), 1000) AS example FROM events
+             WHERE {} AND timestamp IN ({}) AND log_template(log_message) IS NOT NULL
+             GROUP BY 1 ORDER BY count(*) DESC LIMIT {TEMPLATES_MAX}",
+            selection.condition(from_us),
+            list(times.iter().map(String::as_str)),
+        );
+        let found = self.select::<Example>(sql).await?.into_iter();
+        let mut found = BTreeMap::from_iter(found.map(|row| (row.template, row.example)));
+        for pattern in patterns {
+            // The template stays if the line has just been deleted, or is one of too many at its time.
+            if let Some(example) = found.remove(&pattern.example) {
+                pattern.example = example;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -98,11 +137,11 @@ fn statement(selection: &Selection) -> String {
            array_slice(array_agg(DISTINCT CASE WHEN bucket >= 0 THEN left(log_level, 100) END), 1, 20) AS levels,
            array_slice(array_sort(array_agg(DISTINCT CASE WHEN bucket >= 0 THEN left(service_name, 512) END),
              'ASC', 'NULLS LAST'), 1, {SERVICES_MAX}) AS services,
-           left(min(CASE WHEN bucket >= 0 THEN example END), 1000) AS example, {} AS trend
+           max(last_us) AS last_us, {} AS trend
          FROM (
            SELECT log_template(log_message) AS template, service_name, log_level, {bucket} AS bucket,
-             count(*) AS n, min(log_message) AS example
-           FROM events WHERE {condition} AND log_message IS NOT NULL GROUP BY 1, 2, 3, 4)
+             count(*) AS n, max({MICROS}) AS last_us
+           FROM events WHERE {condition} AND log_template(log_message) IS NOT NULL GROUP BY 1, 2, 3, 4)
          GROUP BY 1 ORDER BY 2 DESC, 3 DESC, 1 LIMIT {}",
         trend(),
         TEMPLATES_MAX + 1
@@ -112,7 +151,7 @@ fn statement(selection: &Selection) -> String {
 /// Adds up the templates of a pattern. `None` if all are from the previous range.
 fn summary(pattern: Pattern, rows: &[Row]) -> Option<LogPattern> {
     let members = || pattern.members.iter().map(|at| &rows[*at]);
-    let example = members().find_map(|row| row.example.clone())?;
+    let shown = members().find(|row| row.count > 0)?;
     let previous_count = members().map(|row| row.previous_count).sum();
     let services = BTreeSet::from_iter(members().flat_map(|row| &row.services).flatten());
     let levels = Vec::from_iter(members().flat_map(|row| &row.levels).flatten());
@@ -130,7 +169,8 @@ fn summary(pattern: Pattern, rows: &[Row]) -> Option<LogPattern> {
         trend: buckets
             .map(|at| members().map(|row| row.trend[at]).sum())
             .collect(),
-        example,
+        example: shown.template.clone(),
+        last_us: shown.last_us,
         search: search(&pattern.template),
         variants: members().map(|row| row.template.clone()).collect(),
         template: pattern.template,
