@@ -37,7 +37,7 @@ FUNNEL = (
 # `{run}` and `{session}` differ in each run, because the node caches the rows of an id.
 REQUESTS = {
     "search": NEWEST,
-    "direct_lookup": "trace {run:032x}",
+    "direct_lookup": "/jaeger/api/traces/{run:032x}",
     "page_search": f"SELECT * {LAKE} AND session_id = '{{session}}' ORDER BY id",
     "word_index": f"SELECT count(*) {LAKE} AND has_word(log_message, '{{run}}')",
     "hot_ids": f"SELECT count(properties) {HOT} AND id = 'event-{LAKE_DAYS}-{{run}}'",
@@ -50,13 +50,12 @@ REQUESTS = {
     "single_phase": FUNNEL,
     "group_by_hash": FUNNEL,
     "substring_search": f"SELECT count(*) {LAKE} AND outcome_reason ILIKE '%Card Declined%'",
-    "json_key_search": f"SELECT count(*) {HOT} AND json_get(properties, 'plan') = 'team'",
     "in_memory": f"SELECT event_name, count(*) {LAKE} GROUP BY 1 ORDER BY 1",
 }
 
 
 def ask(node: Node, request: str) -> bytes:
-    return node.run(*request.split()) if request.startswith("trace ") else node.call("/v1/sql", {"sql": request})
+    return node.call(request) if request.startswith("/") else node.call("/v1/sql", {"sql": request})
 
 
 def count(node: Node, tier: str) -> int:
@@ -107,7 +106,7 @@ def measure(nodes: list[Node], name: str) -> list[float]:
 
 
 def check_use(node: Node, name: str) -> None:
-    if not REQUESTS[name].startswith("trace ") and name != "cached_states":
+    if not REQUESTS[name].startswith("/") and name != "cached_states":
         rows = json.loads(ask(node, "EXPLAIN ANALYZE " + REQUESTS[name].format(run=0, session=session(0))))
         if name not in rows[-1]["plan"].split(", "):
             sys.exit(f"{name}: the statement uses only {rows[-1]}")

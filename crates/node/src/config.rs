@@ -44,7 +44,7 @@ pub(crate) use visitors::VisitorsConfig;
 
 const ENV_PREFIX: &str = "WATERSHED_";
 /// Release 0.1.2 has these, so a setting may name them.
-const REMOVED_OPTIMIZATIONS: [&str; 2] = ["manifest_counts", "time_buckets"];
+const REMOVED_OPTIMIZATIONS: [&str; 3] = ["manifest_counts", "time_buckets", "json_key_search"];
 /// Read by the command line and other clients, not by the server.
 const ENV_OF_CLIENT: [&str; 11] = [
     "ca_file",

@@ -58,8 +58,6 @@ optimizations! {
     GroupByHash = "group_by_hash",
     /// `ILIKE '%text%'` is a substring search.
     SubstringSearch = "substring_search",
-    /// A top-level key of a JSON column is found without parsing the document.
-    JsonKeySearch = "json_key_search",
     /// A query spills to disk only after it has run out of memory.
     InMemory = "in_memory",
     /// Large scans run on several nodes.

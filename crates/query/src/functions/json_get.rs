@@ -4,7 +4,6 @@
 //! longest key that the path begins with counts.
 
 pub(super) mod has;
-mod top_level;
 
 use std::sync::Arc;
 
@@ -16,8 +15,6 @@ use datafusion::logical_expr::{
 };
 use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
-
-use top_level::TopLevelKey;
 
 pub(super) fn text() -> ScalarUDF {
     JsonGet::new("json_get", DataType::Utf8).into()
@@ -66,11 +63,7 @@ impl ScalarUDFImpl for JsonGet {
         };
         let (json, path) = (json.to_array(args.number_rows)?, path.to_array(1)?);
         let (json, path) = (json.as_string::<i32>(), path.as_string::<i32>());
-        let key = match (args.arg_fields.first(), path.iter().next().flatten()) {
-            (Some(field), Some(path)) => TopLevelKey::new(field, path),
-            _ => None,
-        };
-        let found = all_found(json, path, key);
+        let found = all_found(json, path);
         let values: ArrayRef = match self.returns {
             DataType::Float64 => numbers(found),
             _ => texts(found),
@@ -246,7 +239,6 @@ impl Visitor<'_> for Key<'_> {
 fn all_found<'j>(
     json: &'j StringArray,
     paths: &'j StringArray,
-    key: Option<TopLevelKey>,
 ) -> impl ExactSizeIterator<Item = Option<&'j str>> {
     let mut recent = [("", None); 64];
     json.iter().enumerate().map(move |(row, json)| {
@@ -256,8 +248,7 @@ fn all_found<'j>(
         }
         let known = &mut recent[json?.len() % 64];
         if Some(known.0) != json {
-            let quick = key.as_ref().and_then(|key| key.find(json?));
-            *known = (json?, quick.or_else(|| found(json, path(0))));
+            *known = (json?, found(json, path(0)));
         }
         known.1
     })

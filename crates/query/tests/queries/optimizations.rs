@@ -63,7 +63,7 @@ fn case(optimization: Optimization) -> (Option<&'static str>, Sign) {
             "SELECT count(*) FROM events WHERE actor_id ILIKE '%R 1%'",
             Sign::Plan("contains_ignoring_case("),
         ),
-        Optimization::JsonKeySearch | Optimization::DerivedColumns => (
+        Optimization::DerivedColumns => (
             "SELECT sum(json_number(properties, 'n')) FROM events",
             Sign::None,
         ),

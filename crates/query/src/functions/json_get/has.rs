@@ -10,7 +10,7 @@ use datafusion::logical_expr::{
 };
 use serde_json::value::RawValue;
 
-use super::{TopLevelKey, all_found, as_text};
+use super::{all_found, as_text};
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 pub(crate) struct JsonHas(Signature);
@@ -46,12 +46,11 @@ impl ScalarUDFImpl for JsonHas {
         else {
             return exec_err!("json_has: the path and the value must be constants");
         };
-        let (Some(Some(key)), Some(Some(value))) = (path.try_as_str(), value.try_as_str()) else {
+        let (Some(Some(_)), Some(Some(value))) = (path.try_as_str(), value.try_as_str()) else {
             return Ok(ScalarValue::Boolean(None).into());
         };
-        let key = TopLevelKey::new(&call.arg_fields[0], key);
         let (json, path) = (json.to_array(call.number_rows)?, path.to_array()?);
-        let found = all_found(json.as_string(), path.as_string(), key);
+        let found = all_found(json.as_string(), path.as_string());
         let found: BooleanArray = found.map(|raw| Some(has(raw?, value))).collect();
         Ok(ColumnarValue::Array(Arc::new(found)))
     }

@@ -3,7 +3,7 @@
 use datafusion::parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 use fastrand::Rng;
 use watershed_lake::{CompactionLimits, DeleteFilter};
-use watershed_query::Optimization::{self, CachedStates, DerivedColumns, JsonKeySearch};
+use watershed_query::Optimization::{self, CachedStates, DerivedColumns};
 use watershed_schema::{Column, Epoch};
 
 use super::merged::{ROWS, Table, local, run};
@@ -79,10 +79,7 @@ async fn derived_paths_have_the_values_of_random_documents() {
         }
     })
     .await;
-    let (on, off) = (
-        table.engine(&[]),
-        table.engine(&[DerivedColumns, JsonKeySearch]),
-    );
+    let (on, off) = (table.engine(&[]), table.engine(&[DerivedColumns]));
     let names = table.derived().await;
     assert!(names.len() > 30, "{names:?}");
     for name in &names {
