@@ -9,7 +9,7 @@ mod formats;
 mod limits;
 mod long;
 mod management;
-mod node;
+pub(crate) mod node;
 mod outage;
 mod programs;
 mod promtool;

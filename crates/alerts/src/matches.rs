@@ -56,11 +56,20 @@ pub struct Matches {
     left_out: usize,
     /// The labels and the search of the alert that represents those that are left out.
     overflow: Sample,
-    /// The first failure of a template.
+    /// The first failure of a template, or else the first warning of the query.
     pub(crate) warning: String,
 }
 
 impl Matches {
+    /// Adds the warnings of the rule's query.
+    #[must_use]
+    pub fn warned(mut self, warnings: &[String]) -> Self {
+        if let Some(first) = warnings.first().filter(|_| self.warning.is_empty()) {
+            self.warning = format!("{first:.400}");
+        }
+        self
+    }
+
     /// Leaves out all after the first `count`.
     pub(crate) fn keep(&mut self, count: usize) {
         self.left_out += self.found.len().saturating_sub(count);

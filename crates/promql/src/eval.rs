@@ -17,6 +17,7 @@ mod rate;
 mod row;
 mod statistics;
 mod windows;
+mod writers;
 
 use std::sync::Arc;
 

@@ -23,6 +23,6 @@ pub use matcher::Matcher;
 pub use number::format_float;
 pub use plan::Kind;
 pub use query::{Answer, Query, Selector, Value};
-pub use series::{STALE_BITS, Samples, Series};
+pub use series::{FIRST_REPORT_MS, STALE_BITS, Samples, Series, Writer};
 pub use steps::Steps;
 pub use syntax::{Selectors, parse_duration, parse_selector, translate_regex};

@@ -36,4 +36,24 @@ pub struct Series {
     pub histograms: Samples<Histogram>,
     /// Whether each sample is the change since the one before, and not a running total.
     pub is_delta: bool,
+    /// The same samples by writer, if their start times change its rates.
+    pub writers: Vec<Writer>,
+}
+
+/// The longest time between the start of a writer and its first sample, and between two of its samples.
+pub const FIRST_REPORT_MS: i64 = 5 * 60_000;
+
+/// The samples of one counting process, without markers.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Writer {
+    /// Either floats or histograms.
+    pub series: Series,
+    /// The start of each delta. A running total has one if it was zero then, and no sample since is missing.
+    pub starts_ms: Vec<i64>,
+}
+
+impl Writer {
+    pub(crate) fn started_ms(&self) -> Option<i64> {
+        self.starts_ms.first().copied()
+    }
 }

@@ -76,6 +76,24 @@ impl Grid {
         (0..self.len).map(move |at| self.time(at))
     }
 
+    /// The number of times before this one.
+    pub(crate) fn count_before(self, time: i64) -> usize {
+        match time.saturating_sub(self.start) {
+            ..=0 => 0,
+            _ if self.step == 0 => self.len,
+            distance => usize::try_from((distance - 1) / self.step + 1)
+                .map_or(self.len, |count| count.min(self.len)),
+        }
+    }
+
+    pub(crate) fn part(self, steps: std::ops::Range<usize>) -> Self {
+        Self {
+            start: self.time(steps.start),
+            len: steps.len(),
+            ..self
+        }
+    }
+
     pub(crate) fn last(self) -> i64 {
         self.time(self.len.saturating_sub(1))
     }

@@ -20,7 +20,9 @@ const ENTRY_BYTES: usize = 192;
 pub struct MetricSettings {
     /// The resource attributes that become labels of every series.
     pub resource_labels: Vec<String>,
-    /// The most series of one selector.
+    /// The labels that tell a pair of Prometheus servers apart.
+    pub replica_labels: Vec<String>,
+    /// The most series of one selector that are alive together.
     pub series_max: usize,
     /// The size of the cache of series.
     pub cache_bytes: usize,
@@ -30,6 +32,7 @@ impl Default for MetricSettings {
     fn default() -> Self {
         Self {
             resource_labels: Vec::new(),
+            replica_labels: Vec::new(),
             series_max: 100_000,
             cache_bytes: 64 << 20,
         }

@@ -5,6 +5,7 @@
 //! classic histogram or a summary, several. Nothing here reads storage.
 
 mod buckets;
+mod describer;
 mod exemplars;
 mod inventory;
 pub mod json;
@@ -12,11 +13,16 @@ mod merge;
 mod metric;
 mod names;
 mod points;
+mod replicas;
 mod stored;
+mod targets;
+mod writers;
 
+pub use describer::Describer;
 pub use exemplars::{Exemplar, Exemplars};
 pub use inventory::{Cardinality, Census, Count, Metadata};
-pub use merge::Merger;
+pub use merge::{Merger, Origin};
 pub use metric::{Metric, NameColumns};
 pub use points::{Point, Points};
-pub use stored::{Describer, SeriesColumns, Stored, TARGET_INFO, is_selected, is_stale};
+pub use stored::{SeriesColumns, Stored, TARGET_INFO, is_selected, is_stale};
+pub use targets::{TARGET_STEP_S, Targets, target_series};

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use watershed_promql::{Histogram, Label, Matcher, ResetHint, STALE_BITS, Samples, Series};
 
 use crate::buckets::{self, Parts, Shape};
-use crate::{Merger, Stored};
+use crate::metric::SUM;
+use crate::{Merger, Origin, Stored};
 
 /// The memory of a series besides its samples.
 const SERIES_BYTES: usize = 512;
@@ -33,10 +34,13 @@ struct Table {
     columns: Vec<Vec<f64>>,
 }
 
-/// The points of a stored series, in any order.
+/// The points of a stored series, in any order. Those of a running total have one start.
 #[derive(Debug)]
 pub struct Points {
     stored: Arc<Stored>,
+    started_us: Option<i64>,
+    /// The times of deltas, each with its start.
+    starts_ms: Vec<(i64, i64)>,
     floats: (Vec<i64>, Vec<f64>),
     histograms: (Vec<i64>, Vec<Histogram>),
     tables: Vec<Table>,
@@ -49,9 +53,11 @@ pub struct Points {
 impl Points {
     /// No points yet.
     #[must_use]
-    pub fn new(stored: Arc<Stored>) -> Self {
+    pub fn new(stored: Arc<Stored>, started_us: Option<i64>) -> Self {
         Self {
             stored,
+            started_us,
+            starts_ms: Vec::new(),
             floats: Default::default(),
             histograms: Default::default(),
             tables: Vec::new(),
@@ -62,17 +68,29 @@ impl Points {
         }
     }
 
+    /// Their series.
+    #[must_use]
+    pub fn stored(&self) -> &Stored {
+        &self.stored
+    }
+
     /// The memory that the points take.
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.bytes
             + 8 * (self.floats.0.capacity() + self.floats.1.capacity() + self.stale.capacity())
+            + 16 * self.starts_ms.capacity()
     }
 
     /// Adds plain numbers, one for each time.
     pub fn extend(&mut self, times_ms: impl Iterator<Item = i64>, values: &[f64]) {
         self.floats.0.extend(times_ms);
         self.floats.1.extend_from_slice(values);
+    }
+
+    /// Adds the times of deltas, each with its start.
+    pub fn extend_starts(&mut self, starts_ms: impl Iterator<Item = (i64, i64)>) {
+        self.starts_ms.extend(starts_ms);
     }
 
     /// Adds a marker that ends all of its series.
@@ -180,16 +198,30 @@ impl Points {
             values: vec![f64::from_bits(STALE_BITS); self.stale.len()],
             times: self.stale.into(),
         };
-        let mut add = |(suffix, part), floats, histograms| {
+        let mut origin = Origin {
+            sender: stored.sender,
+            replica: stored.replica.clone(),
+            is_total: false,
+            is_rising: false,
+            is_of_sdk: stored.is_of_sdk,
+            is_verbatim: stored.metric.is_verbatim,
+            started_us: self.started_us,
+            starts_ms: self.starts_ms.into(),
+        };
+        let mut add = |(suffix, part): (&str, Option<f64>), floats, histograms| {
             if let Some(labels) = stored.select(suffix, part, matchers) {
-                let is_delta = stored.is_delta;
+                origin.is_total =
+                    stored.is_total && (stored.shape != Shape::Summary || part.is_none());
+                origin.is_rising =
+                    origin.is_total && suffix != SUM && &*stored.metric.kind != "gauge";
                 let series = Series {
                     labels,
                     floats,
                     histograms,
-                    is_delta,
+                    is_delta: stored.is_delta,
+                    writers: Vec::new(),
                 };
-                merger.add(series, stored.sender, &stale);
+                merger.add(series, &origin, &stale);
             }
         };
         if stored.shape == Shape::Single {

@@ -1,25 +1,19 @@
-//! A stored series: its translated name and labels, read from one of its rows.
+//! A stored series: its translated name and labels.
 
-use std::borrow::Cow;
-use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::Value;
 use watershed_promql::{Label, Labels, Matcher, NAME};
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::buckets::Shape;
 use crate::metric::{BUCKET, COUNT, SUM};
-use crate::{Metric, buckets, names};
+use crate::{Metric, names};
 
 /// The series that holds the attributes of a resource.
 pub const TARGET_INFO: &str = "target_info";
-/// In the list of promoted attributes: the name of the instrumentation scope.
-const SCOPE_NAME: &str = "otel.scope.name";
 const DELTA: u64 = 1;
-/// The memory of a shared text besides its characters.
-const TEXT_BYTES: usize = 32;
 
 /// The columns that describe a series; null is the empty text.
 #[derive(Clone, Copy, Debug, Default)]
@@ -62,7 +56,7 @@ pub fn is_stale(data: &str) -> bool {
 }
 
 impl SeriesColumns<'_> {
-    fn shape(&self, metric: &Metric) -> Shape {
+    pub(crate) fn shape(&self, metric: &Metric) -> Shape {
         match &*metric.kind {
             _ if metric.is_verbatim => Shape::Single,
             "histogram" if !self.distribution.contains("\"scale\"") => Shape::Classic,
@@ -71,14 +65,18 @@ impl SeriesColumns<'_> {
         }
     }
 
-    fn is_delta(&self) -> bool {
+    pub(crate) fn is_delta(&self) -> bool {
         self.data.contains("\"aggregation_temporality\":1")
             && Data::of(self.data).aggregation_temporality.as_u64() == Some(DELTA)
     }
 
+    pub(crate) fn is_sum(&self) -> bool {
+        Data::of(self.data).kind == "sum"
+    }
+
     /// Writes what identifies the series of a row that has no `metric_series`.
     pub fn write_identity(&self, metric: &Metric, out: &mut Vec<u8>) {
-        let is_sum = metric.ratio.is_some() && Data::of(self.data).kind == "sum";
+        let is_sum = metric.ratio.is_some() && self.is_sum();
         let marks = [metric.is_verbatim, self.is_delta(), is_sum].map(u8::from);
         out.extend(marks.into_iter().chain([self.shape(metric) as u8]));
         let of_metric = [&*metric.name, &metric.unit, &metric.kind];
@@ -103,7 +101,13 @@ pub struct Stored {
     pub(crate) labels: Labels,
     /// The bounds or quantiles of the row that it was read from.
     pub(crate) layout: Arc<[f64]>,
-    pub(crate) is_delta: bool,
+    /// Whether each point is the change since its start.
+    pub is_delta: bool,
+    /// Whether its points are running totals of OpenTelemetry, each since its start.
+    pub is_total: bool,
+    pub(crate) is_of_sdk: bool,
+    /// The values of the replica labels that it has.
+    pub(crate) replica: Option<Arc<str>>,
     /// A hash of the resource and the scope's name.
     pub sender: u64,
     /// The labels of its `target_info`, with the name.
@@ -133,10 +137,30 @@ impl Stored {
             labels,
             layout: bounds,
             is_delta: true,
+            is_total: false,
+            is_of_sdk: false,
+            replica: None,
             sender: 0,
             target: None,
             bytes: 0,
         }
+    }
+
+    /// Whether it is of one of several servers that send the same.
+    #[must_use]
+    pub fn is_of_replica(&self) -> bool {
+        self.replica.is_some()
+    }
+
+    /// Whether it may share its labels with those that have the same number.
+    #[must_use]
+    pub fn family_hash(&self) -> u64 {
+        let texts = self
+            .labels
+            .iter()
+            .map(|(_, value)| value)
+            .chain([&self.family]);
+        texts.fold(0, |hash, text| xxh3_64_with_seed(text.as_bytes(), hash))
     }
 
     /// Whether it becomes one series, and not those of a classic histogram or a summary.
@@ -275,173 +299,5 @@ impl Stored {
                 take(NAME, &format!("{}{suffix}", self.family));
             }
         }
-    }
-}
-
-/// The labels that come from `context`.
-#[derive(Default)]
-struct Resource {
-    promoted: Vec<Label>,
-    /// `job` and `instance`.
-    identity: Vec<Label>,
-    target: Option<Labels>,
-    sender: u64,
-}
-
-/// Reads series from rows, and lets them share their texts.
-pub struct Describer<'a> {
-    promoted: &'a [String],
-    texts: HashSet<Arc<str>>,
-    resources: HashMap<String, Arc<Resource>>,
-    layout: Arc<[f64]>,
-    /// Allocated since the last series.
-    bytes: usize,
-}
-
-type Attributes<'a> = BTreeMap<Cow<'a, str>, Value>;
-
-fn text(value: &Value) -> Cow<'_, str> {
-    match value {
-        Value::String(text) => text.into(),
-        Value::Null => "".into(),
-        other => other.to_string().into(),
-    }
-}
-
-impl<'a> Describer<'a> {
-    /// `promoted` names the resource attributes that become labels of every series.
-    #[must_use]
-    pub fn new(promoted: &'a [String]) -> Self {
-        Self {
-            promoted,
-            texts: HashSet::new(),
-            resources: HashMap::new(),
-            layout: Arc::default(),
-            bytes: 0,
-        }
-    }
-
-    /// The series of a row.
-    pub fn describe(&mut self, metric: &Arc<Metric>, row: &SeriesColumns<'_>) -> Stored {
-        let attributes: Attributes<'_> = serde_json::from_str(row.labels).unwrap_or_default();
-        let (own, resource) = if metric.is_verbatim {
-            let own = attributes
-                .iter()
-                .map(|(name, value)| self.label(name, &text(value)));
-            (own.collect(), Arc::default())
-        } else {
-            (self.translated(&attributes), self.resource(row))
-        };
-        let (promoted, identity) = (resource.promoted.iter(), resource.identity.iter());
-        let labels = promoted.cloned().chain(own).chain(identity.cloned());
-        let labels: Labels = labels.filter(|(name, _)| **name != *NAME).collect();
-        let shape = row.shape(metric);
-        let layout = buckets::layout(shape, row.distribution);
-        if *self.layout != layout[..] {
-            self.bytes += size_of_val(&layout[..]);
-            self.layout = layout.into();
-        }
-        let ratio = metric
-            .ratio
-            .as_ref()
-            .filter(|_| Data::of(row.data).kind != "sum");
-        let own_bytes = size_of::<Stored>() + labels.iter().len() * size_of::<Label>();
-        Stored {
-            metric: Arc::clone(metric),
-            family: Arc::clone(ratio.unwrap_or(&metric.family)),
-            shape,
-            labels,
-            layout: Arc::clone(&self.layout),
-            is_delta: row.is_delta(),
-            sender: resource.sender,
-            target: resource.target.clone(),
-            bytes: own_bytes + std::mem::take(&mut self.bytes),
-        }
-    }
-
-    fn shared(&mut self, text: &str) -> Arc<str> {
-        if let Some(known) = self.texts.get(text) {
-            return Arc::clone(known);
-        }
-        self.bytes += TEXT_BYTES + text.len();
-        let text = Arc::<str>::from(text);
-        self.texts.insert(Arc::clone(&text));
-        text
-    }
-
-    fn label(&mut self, name: &str, value: &str) -> Label {
-        (self.shared(name), self.shared(value))
-    }
-
-    /// The values of attributes that get the same name are joined.
-    fn translated<'v>(
-        &mut self,
-        attributes: impl IntoIterator<Item = (&'v Cow<'v, str>, &'v Value)>,
-    ) -> Vec<Label> {
-        let mut labels = BTreeMap::<Cow<'_, str>, Cow<'_, str>>::new();
-        for (name, value) in attributes {
-            let joined = labels.entry(names::label(name)).and_modify(|before| {
-                before.to_mut().extend([";", &text(value)]);
-            });
-            joined.or_insert_with(|| text(value));
-        }
-        labels
-            .iter()
-            .map(|(name, value)| self.label(name, value))
-            .collect()
-    }
-
-    fn resource(&mut self, row: &SeriesColumns<'_>) -> Arc<Resource> {
-        #[derive(Default, Deserialize)]
-        #[serde(default)]
-        struct Context<'a> {
-            resource: Attributes<'a>,
-            scope: Attributes<'a>,
-        }
-        let key = format!("{}{}", row.context, row.service);
-        if let Some(known) = self.resources.get(&key) {
-            return Arc::clone(known);
-        }
-        let Context {
-            mut resource,
-            scope,
-        } = serde_json::from_str(row.context).unwrap_or_default();
-        let scope = scope.get("name").map(text).unwrap_or_default();
-        let hash = xxh3_64(&serde_json::to_vec(&resource).unwrap_or_default());
-        let is_promoted = |name: &str| self.promoted.iter().any(|promoted| promoted == name);
-        let has_scope = is_promoted(SCOPE_NAME);
-        let promoted = Vec::from_iter(resource.iter().filter(|(name, _)| is_promoted(name)));
-        let mut promoted = self.translated(promoted);
-        promoted.extend(has_scope.then(|| self.label(&names::label(SCOPE_NAME), &scope)));
-        let mut take = |name: &str| resource.remove(name).map(|value| text(&value).into_owned());
-        let service = take("service.name").unwrap_or_else(|| row.service.to_owned());
-        let job = match take("service.namespace") {
-            Some(namespace) if !service.is_empty() => format!("{namespace}/{service}"),
-            _ => service,
-        };
-        let instance = take("service.instance.id");
-        // Otherwise the replicas of a service would be one series with false resets.
-        let derived = || (!resource.is_empty()).then(|| format!("{:08x}", hash >> 32));
-        let instance = instance.or_else(derived).unwrap_or_default();
-        let identity = [("job", job), ("instance", instance)].into_iter();
-        let identity = identity.filter(|(_, value)| !value.is_empty());
-        let identity = Vec::from_iter(identity.map(|(name, value)| self.label(name, &value)));
-        self.bytes += resource.len() * size_of::<Label>();
-        let target = (!resource.is_empty()).then(|| {
-            let labels = self
-                .translated(&resource)
-                .into_iter()
-                .chain(identity.iter().cloned());
-            labels.chain([self.label(NAME, TARGET_INFO)]).collect()
-        });
-        let sender = hash ^ xxh3_64(scope.as_bytes());
-        let resource = Arc::new(Resource {
-            promoted,
-            identity,
-            target,
-            sender,
-        });
-        self.resources.insert(key, Arc::clone(&resource));
-        resource
     }
 }

@@ -150,3 +150,20 @@ mod long {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rule_shows_the_warning_of_its_query() {
+    let node = Node::start("").await;
+    let nanos = format!("{}000000", now_ms());
+    let point = |level: u8| json!({ "timeUnixNano": nanos, "asInt": level });
+    let metric = json!({ "name": "level", "gauge": { "dataPoints": [point(1), point(2)] } });
+    let body = json!({ "resourceMetrics": [{ "scopeMetrics": [{ "metrics": [metric] }] }] });
+    assert_eq!(node.post("/v1/metrics", &body.to_string()).status, 200);
+    node.apply(&group(
+        "tanks",
+        &[json!({ "alert": "Full", "expr": "level > 5" })],
+    ))
+    .await;
+    let rule = node.rule("Full", |rule| !rule.warnings.is_empty()).await;
+    assert_contains(&rule.warnings[0], "cannot be told apart");
+}

@@ -3,6 +3,7 @@
 mod api;
 mod series;
 mod spans;
+mod writers;
 
 use std::collections::BTreeMap;
 

@@ -12,7 +12,10 @@ pub struct PromqlConfig {
     /// Resource attributes that become labels of every series, such as `k8s.pod.name`; `otel.scope.name` is the scope.
     /// It applies to stored points too. Give all nodes the same list.
     pub resource_labels: Vec<String>,
-    /// Series that one selector may select.
+    /// Labels that tell a pair of Prometheus servers apart, such as `prometheus_replica`. Series that differ only in
+    /// them are one, whose samples count once. It applies to stored points too. Give all nodes the same list.
+    pub replica_labels: Vec<String>,
+    /// Series of one selector that may be alive together.
     pub series_max: usize,
     /// Memory for the labels of series and their places in files, besides `memory_budget`.
     pub cache: SizeSetting,
@@ -23,6 +26,7 @@ impl Default for PromqlConfig {
         let defaults = MetricSettings::default();
         Self {
             resource_labels: defaults.resource_labels,
+            replica_labels: defaults.replica_labels,
             series_max: defaults.series_max,
             cache: SizeSetting(defaults.cache_bytes),
         }
@@ -33,6 +37,7 @@ impl PromqlConfig {
     pub(crate) fn settings(&self) -> MetricSettings {
         MetricSettings {
             resource_labels: self.resource_labels.clone(),
+            replica_labels: self.replica_labels.clone(),
             series_max: self.series_max,
             cache_bytes: self.cache.0,
         }

@@ -6,7 +6,7 @@ use super::notes::Note;
 use super::rate::{self, Rates};
 use super::row::{Point, Row, Sample, is_present};
 use super::windows::{Window, Windows, retain};
-use super::{Context, Emit, Scalars, Task, statistics};
+use super::{Context, Emit, Scalars, Task, statistics, writers};
 use crate::error::{Result, unsupported};
 use crate::histogram::Total;
 use crate::number::{Mean, Sum, seconds};
@@ -53,6 +53,7 @@ pub(super) fn run(task: Task<'_>, function: Over, emit: Emit<'_>) -> Result {
 struct State<'a> {
     task: Task<'a>,
     function: Over,
+    reach: Reach,
     scalars: Scalars,
     floats: Windows,
     histograms: Windows,
@@ -64,6 +65,7 @@ impl<'a> State<'a> {
         Ok(Box::new(Self {
             task,
             function,
+            reach,
             scalars: task.scalars()?,
             floats: Windows::new(task, reach)?,
             histograms: Windows::new(task, reach)?,
@@ -74,7 +76,15 @@ impl<'a> State<'a> {
     fn apply(&mut self, series: Series, drops_name: bool, emit: Emit<'_>) -> Result {
         let mut row = self.task.row(series.labels.clone())?;
         row.drops_name = drops_name || !matches!(self.function, Over::First | Over::Last);
-        self.fill(&series, &mut row)?;
+        let (function, reach) = (self.function, self.reach);
+        if writers::apply_to(function, &series) {
+            let plain = |task: Task<'_>, series: &Series, row: &mut Row| {
+                State::new(task, function, reach)?.fill(series, row)
+            };
+            writers::fill(self.task, (function, reach), &series, &plain, &mut row)?;
+        } else {
+            self.fill(&series, &mut row)?;
+        }
         drop(series);
         if row.is_empty() { Ok(()) } else { emit(row) }
     }

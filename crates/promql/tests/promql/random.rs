@@ -120,6 +120,7 @@ fn data(rng: &mut Rng, is_odd: bool) -> Vec<Series> {
                 floats: samples(floats),
                 histograms: samples(histograms),
                 is_delta: rng.u8(..5) == 0,
+                writers: Vec::new(),
             });
         }
     }
@@ -148,6 +149,7 @@ fn joined(parts: impl Iterator<Item = Series>) -> Vec<Series> {
             floats: samples(floats),
             histograms: samples(histograms),
             is_delta: false,
+            writers: Vec::new(),
         });
     series.collect()
 }

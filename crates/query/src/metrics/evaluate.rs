@@ -20,8 +20,6 @@ use crate::QueryError;
 use crate::runtime::{Scope, check_cancelled, threads};
 
 const LOOKBACK_MS: i64 = 5 * 60_000;
-/// The memory of a series of the result besides its samples.
-const SERIES_BYTES: usize = 256;
 
 struct Limits<'a>(&'a MemoryReservation);
 
@@ -112,13 +110,7 @@ fn bytes_of(value: &Value) -> usize {
     let (Value::Vector(series) | Value::Matrix(series)) = value else {
         return 0;
     };
-    let of_histogram =
-        |one: &Histogram| size_of::<Histogram>() + 16 * (one.positive.len() + one.negative.len());
-    let of_series = |series: &Series| {
-        let histograms = series.histograms.values.iter().map(of_histogram);
-        SERIES_BYTES + 16 * series.floats.values.len() + histograms.sum::<usize>()
-    };
-    series.iter().map(of_series).sum()
+    series.iter().map(load::bytes_of).sum()
 }
 
 /// Joins the results of consecutive ranges.
@@ -157,6 +149,7 @@ fn join(mut pieces: Vec<Answer>) -> Answer {
             floats: finish(floats),
             histograms: finish(histograms),
             is_delta: false,
+            writers: Vec::new(),
         });
     Answer {
         value: Value::Matrix(series.collect()),

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::datatypes::{Float64Type, Int64Type};
+use arrow::datatypes::{Float64Type, Int64Type, TimestampMicrosecondType};
 use datafusion::execution::memory_pool::MemoryReservation;
 use futures::TryStreamExt as _;
 use watershed_schema::Column;
@@ -65,6 +65,8 @@ pub(super) struct Run {
     pub(super) is_stale: bool,
     /// The bounds of their times in seconds, limited to the years 1970 to 2106.
     pub(super) seconds: (u32, u32),
+    /// The start of a running total, or 0.
+    pub(super) started_us: i64,
 }
 
 fn seconds(ms: i64) -> u32 {
@@ -86,6 +88,7 @@ impl Run {
 struct Entry {
     row: usize,
     second: Option<u32>,
+    started_us: i64,
     /// The position of its series; `None` while that is unknown, and for a row without a sample.
     series: Option<u16>,
     is_stale: bool,
@@ -152,7 +155,7 @@ impl Reader {
         self.describe(source, (&mut entries, &unknown), &mut found, &held)
             .await?;
         let series = found.finish(&mut entries);
-        let runs = runs(&entries, series.len(), detail)?;
+        let runs = runs(&entries, &series, detail)?;
         let bytes = size_of_val(&series[..]) + size_of_val(&runs[..]);
         Ok(self.cache(
             part_key(source.key(), rows, detail),
@@ -168,13 +171,19 @@ impl Reader {
         rows: &[Range<usize>],
         found: &mut Found,
     ) -> Result<(Vec<Entry>, Vec<usize>), QueryError> {
-        let columns = [Column::MetricSeries, Column::Timestamp, Column::MetricFlags];
+        let columns = [
+            Column::MetricSeries,
+            Column::Timestamp,
+            Column::MetricFlags,
+            Column::StartedAt,
+        ];
         let mut batches = source.read(rows.to_vec(), &columns, BATCH_ROWS_MAX).await?;
         let (mut entries, mut unknown) = (Vec::new(), Vec::new());
         let mut rows = rows.iter().cloned().flatten();
         while let Some(batch) = batches.try_next().await? {
             let (keys, times) = (Texts::of(&batch, Column::MetricSeries)?, times(&batch)?);
             let flags = numbers::<Int64Type>(&batch, Column::MetricFlags)?;
+            let starts = numbers::<TimestampMicrosecondType>(&batch, Column::StartedAt)?;
             let (mut series, mut end) = (None, 0);
             for (at, row) in (0..batch.num_rows()).zip(&mut rows) {
                 let mut is_new = false;
@@ -197,6 +206,7 @@ impl Reader {
                 entries.push(Entry {
                     row,
                     second,
+                    started_us: value(&starts, at).unwrap_or(0),
                     series,
                     is_stale,
                 });
@@ -219,7 +229,10 @@ impl Reader {
         }
         let columns = [&SERIES_COLUMNS[..], &NAME_COLUMNS, &[Column::MetricValue]].concat();
         let mut batches = source.read(rows, &columns, WIDE_BATCH_ROWS).await?;
-        let mut describer = Describer::new(&self.settings().resource_labels);
+        let mut describer = Describer::new(
+            &self.settings().resource_labels,
+            &self.settings().replica_labels,
+        );
         let (mut unknown, mut identity, mut bytes) = (unknown.iter(), Vec::new(), held.size());
         while let Some(batch) = batches.try_next().await? {
             let [keys, labels, context, data, service, buckets, quantiles] =
@@ -279,16 +292,18 @@ fn part_key(source: u128, rows: &[Range<usize>], detail: Detail) -> u128 {
     xxh3_128_with_seed(&source.to_le_bytes(), 2 * first + detail as u64)
 }
 
-fn runs(entries: &[Entry], series: usize, detail: Detail) -> Result<Vec<Run>, QueryError> {
-    let (mut runs, mut latest) = (Vec::<Run>::new(), vec![usize::MAX; series]);
+fn runs(entries: &[Entry], known: &[Known], detail: Detail) -> Result<Vec<Run>, QueryError> {
+    let (mut runs, mut latest) = (Vec::<Run>::new(), vec![usize::MAX; known.len()]);
     for entry in entries {
         let Some((series, second)) = entry.series.zip(entry.second) else {
             continue;
         };
+        let has_start = detail == Detail::Rows && known[usize::from(series)].value.is_total;
+        let started_us = if has_start { entry.started_us } else { 0 };
         let latest = &mut latest[usize::from(series)];
         match runs.get_mut(*latest) {
             Some(run)
-                if run.is_stale == entry.is_stale
+                if (run.is_stale, run.started_us) == (entry.is_stale, started_us)
                     && run.count < RUN_ROWS
                     && (detail == Detail::Times || run.rows().end == entry.row) =>
             {
@@ -303,6 +318,7 @@ fn runs(entries: &[Entry], series: usize, detail: Detail) -> Result<Vec<Run>, Qu
                     series,
                     is_stale: entry.is_stale,
                     seconds: (second, second),
+                    started_us,
                 });
             }
         }

@@ -1,18 +1,20 @@
 //! Reads the series of a selector.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{Array as _, RecordBatch};
-use arrow::datatypes::Float64Type;
+use arrow::datatypes::{Float64Type, TimestampMicrosecondType};
 use datafusion::execution::memory_pool::MemoryReservation;
 use foldhash::fast::RandomState;
 use futures::FutureExt as _;
 use parking_lot::Mutex;
-use watershed_promql::{Labels, Matcher, NAME, Samples, Selector, Series};
+use watershed_promql::{FIRST_REPORT_MS, Histogram, Matcher, NAME, Samples, Selector, Series};
 use watershed_schema::Column;
-use watershed_series::{Merger, Point, Points, TARGET_INFO, is_selected};
+use watershed_series::{
+    Merger, Origin, Point, Points, TARGET_INFO, TARGET_STEP_S, Targets, is_selected, target_series,
+};
 
 use super::columns::{Texts, numbers, times, value};
 use super::index::Part;
@@ -21,8 +23,8 @@ use super::spans;
 use crate::QueryError;
 use crate::runtime::BATCH_ROWS_MAX;
 
-/// The distance between the samples of `target_info`, in seconds.
-const TARGET_STEP_S: u32 = 60;
+/// The memory of a series besides its samples.
+const SERIES_BYTES: usize = 256;
 /// The rows of a batch of histograms.
 const DISTRIBUTION_BATCH_ROWS: usize = 1024;
 
@@ -48,31 +50,82 @@ pub(super) async fn series(
 ) -> Result<(Vec<Series>, BTreeSet<String>), QueryError> {
     let (before, name) = (held.size(), name_in(&selector.matchers));
     let mut collected = Collected::default();
-    let mut take = |batch: &RecordBatch, pieces: &[(&Wanted, Range<usize>)]| {
-        collected.take(selector, batch, pieces)?;
-        reader.allow_series(collected.points.len(), name)?;
-        reader.resize(held, before + collected.bytes)
-    };
-    reader.scan(selector, columns, &mut take).await?;
-    let mut merger = Merger::default();
+    let mut from_ms = selector.from_ms;
+    collected.scan(reader, selector, held, before).await?;
+    if collected.needs_earlier(from_ms) {
+        from_ms = from_ms.saturating_sub(FIRST_REPORT_MS);
+        let earlier = Selector {
+            matchers: selector.matchers.clone(),
+            from_ms,
+            to_ms: selector.from_ms - 1,
+        };
+        collected.scan(reader, &earlier, held, before).await?;
+    }
+    let mut merger = Merger::since(from_ms);
     // Stored series of the same name count the same spans.
     if collected.points.is_empty() {
         collected.points = spans::points(reader, selector, step_ms, held, &mut merger).await?;
     }
     for points in collected.points {
         points.finish(&selector.matchers, &mut merger);
-        reader.allow_series(merger.count(), name)?;
     }
     if may_select_target(&selector.matchers) {
         targets(reader, selector, held, &mut merger).await?;
-        reader.allow_series(merger.count(), name)?;
     }
-    Ok(merger.finish())
+    if merger.count() > reader.settings().series_max {
+        reader.allow_series(most_alive(merger.spans()), name)?;
+    }
+    let (series, warnings) = merger.finish();
+    let writers = series.iter().flat_map(|series| &series.writers);
+    reader.resize(
+        held,
+        held.size()
+            + writers
+                .map(|writer| bytes_of(&writer.series))
+                .sum::<usize>(),
+    )?;
+    Ok((series, warnings))
+}
+
+/// The memory of a series that has been evaluated or copied.
+pub(super) fn bytes_of(series: &Series) -> usize {
+    let of_histogram =
+        |one: &Histogram| size_of::<Histogram>() + 16 * (one.positive.len() + one.negative.len());
+    SERIES_BYTES
+        + 16 * series.floats.values.len()
+        + series
+            .histograms
+            .values
+            .iter()
+            .map(of_histogram)
+            .sum::<usize>()
+}
+
+/// The most of these first and last times that overlap. A series lives for five minutes at least.
+fn most_alive(spans: impl Iterator<Item = (i64, i64)>) -> usize {
+    let changes = spans.flat_map(|(first, last)| {
+        [
+            (first, 1),
+            (last.max(first.saturating_add(FIRST_REPORT_MS)), -1),
+        ]
+    });
+    let mut changes = Vec::<(i64, isize)>::from_iter(changes);
+    changes.sort_unstable();
+    let alive = changes.iter().scan(0, |alive, (_, change)| {
+        *alive += change;
+        Some(*alive)
+    });
+    alive.max().unwrap_or(0).unsigned_abs()
 }
 
 fn columns(wanted: &[Wanted], selector: &Selector) -> (Vec<Column>, usize) {
     let mut columns = vec![Column::Timestamp, Column::MetricValue];
     let stored = || wanted.iter().map(|one| &one.series.value);
+    columns.extend(
+        stored()
+            .any(|stored| stored.is_delta)
+            .then_some(Column::StartedAt),
+    );
     let has_distribution = stored().any(|stored| stored.needs_distribution(&selector.matchers));
     if has_distribution || stored().any(|stored| !stored.is_single()) {
         columns.extend([Column::MetricCount, Column::MetricSum]);
@@ -84,15 +137,62 @@ fn columns(wanted: &[Wanted], selector: &Selector) -> (Vec<Column>, usize) {
     (columns, DISTRIBUTION_BATCH_ROWS)
 }
 
-/// The points of stored series.
+/// The points of stored series, by their key and the start of their running total.
 #[derive(Default)]
 struct Collected {
-    positions: HashMap<u128, usize, RandomState>,
+    positions: HashMap<(u128, i64), usize, RandomState>,
     points: Vec<Points>,
+    /// For each of them, its start, and the first and last second.
+    lives: Vec<(i64, u32, u32)>,
     bytes: usize,
 }
 
 impl Collected {
+    async fn scan(
+        &mut self,
+        reader: &Arc<Reader>,
+        selector: &Selector,
+        held: &MemoryReservation,
+        before: usize,
+    ) -> Result<(), QueryError> {
+        let mut checked_max = reader.settings().series_max;
+        let mut take = |batch: &RecordBatch, pieces: &[(&Wanted, Range<usize>)]| {
+            self.take(selector, batch, pieces)?;
+            // Writers and replicas become one series later, so this only ends a hopeless scan early.
+            if self.points.len() > checked_max {
+                checked_max = 2 * self.points.len();
+                let mut lives = HashMap::<u64, (i64, i64), RandomState>::default();
+                for (points, (_, first, last)) in self.points.iter().zip(&self.lives) {
+                    let [first, last] = [first, last].map(|second| i64::from(*second) * 1000);
+                    lives
+                        .entry(points.stored().family_hash())
+                        .or_insert((first, last));
+                }
+                reader
+                    .allow_series(most_alive(lives.into_values()), name_in(&selector.matchers))?;
+            }
+            reader.resize(held, before + self.bytes)
+        };
+        reader.scan(selector, columns, &mut take).await
+    }
+
+    /// Whether the samples before the range are needed: to see which sample is a writer's first, or
+    /// which writers and replicas are alive at its start.
+    fn needs_earlier(&self, from_ms: i64) -> bool {
+        let recent_us = from_ms.saturating_sub(FIRST_REPORT_MS).saturating_mul(1000)
+            ..from_ms.saturating_mul(1000);
+        let mut seen = HashSet::with_hasher(RandomState::default());
+        self.points
+            .iter()
+            .zip(&self.lives)
+            .any(|(points, (started_us, ..))| {
+                let stored = points.stored();
+                stored.is_of_replica()
+                    || stored.is_total
+                        && (recent_us.contains(started_us) || !seen.insert(stored.family_hash()))
+            })
+    }
+
     fn take(
         &mut self,
         selector: &Selector,
@@ -111,20 +211,40 @@ impl Collected {
                 Texts::all(batch, [Column::MetricBuckets, Column::MetricQuantiles])?,
             )),
         };
+        let starts = batch.column_by_name(Column::StartedAt.name());
+        let starts = starts
+            .map(|_| numbers::<TimestampMicrosecondType>(batch, Column::StartedAt))
+            .transpose()?;
         let ms = |us: &i64| us.div_euclid(1000);
         let is_in_range = |ms: &i64| (selector.from_ms..=selector.to_ms).contains(ms);
         for (wanted, rows) in pieces {
-            let position = *self.positions.entry(wanted.series.key).or_insert_with(|| {
-                self.points
-                    .push(Points::new(Arc::clone(&wanted.series.value)));
-                self.bytes +=
-                    self.points[self.points.len() - 1].bytes() + wanted.series.value.bytes;
+            let (key, (first, last)) = (
+                (wanted.series.key, wanted.run.started_us),
+                wanted.run.seconds,
+            );
+            let position = *self.positions.entry(key).or_insert_with(|| {
+                let points = Points::new(
+                    Arc::clone(&wanted.series.value),
+                    Some(key.1).filter(|us| *us != 0),
+                );
+                self.bytes += points.bytes() + wanted.series.value.bytes;
+                self.points.push(points);
+                self.lives.push((key.1, first, last));
                 self.points.len() - 1
             });
+            let life = &mut self.lives[position];
+            (life.1, life.2) = (life.1.min(first), life.2.max(last));
             let points = &mut self.points[position];
             let (before, of_rows) = (points.bytes(), &times.values()[rows.clone()]);
             let in_range =
                 (rows.clone().zip(of_rows.iter().map(ms))).filter(|(_, ms)| is_in_range(ms));
+            if let Some(starts) = starts.as_ref().filter(|_| wanted.series.value.is_delta) {
+                points.extend_starts(
+                    in_range
+                        .clone()
+                        .filter_map(|(row, time_ms)| Some((time_ms, ms(&value(starts, row)?)))),
+                );
+            }
             match &rich {
                 _ if wanted.run.is_stale => in_range.for_each(|(_, ms)| points.push_stale(ms)),
                 None if wanted.series.value.is_single() => {
@@ -166,7 +286,7 @@ impl Collected {
     }
 }
 
-/// Adds `target_info`: for each resource, a sample every minute while it sends any metric.
+/// Adds `target_info`.
 async fn targets(
     reader: &Reader,
     selector: &Selector,
@@ -174,14 +294,20 @@ async fn targets(
     merger: &mut Merger,
 ) -> Result<(), QueryError> {
     let range_ms = (selector.from_ms, selector.to_ms);
-    let found = Mutex::new(HashMap::<Labels, BTreeSet<(u32, u32)>>::new());
+    // A resource that is not selected may end one that is.
+    let of_instance = selector
+        .matchers
+        .iter()
+        .filter(|one| ["job", "instance"].contains(&one.name()));
+    let of_instance = Vec::from_iter(of_instance.cloned());
+    let found = Mutex::new(Targets::new());
     let take = |part: &Part| {
         let selected = |known: &super::index::Known| {
             known
                 .value
                 .target
                 .clone()
-                .filter(|labels| is_selected(labels, &selector.matchers))
+                .filter(|labels| is_selected(labels, &of_instance))
         };
         let targets = Vec::from_iter(part.series.iter().map(selected));
         let (mut found, mut bytes) = (found.lock(), held.size());
@@ -200,31 +326,11 @@ async fn targets(
     let take = &take;
     let visit = |source| async move { reader.each_summary(&source, take).await }.boxed();
     reader.each_source(range_ms, &visit).await?;
-    let step_ms = i64::from(TARGET_STEP_S) * 1000;
-    for (labels, spans) in Vec::from_iter(found.into_inner()) {
-        let mut times = Vec::<i64>::new();
-        for (first, last) in spans {
-            let after = times
-                .last()
-                .map_or(selector.from_ms / step_ms, |ms| ms / step_ms + 1);
-            let minutes = after.max(first.into())..=(selector.to_ms / step_ms).min(last.into());
-            let count = usize::try_from(minutes.end() + 1 - minutes.start()).unwrap_or_default();
-            reader.resize(held, held.size() + 16 * count)?;
-            times.extend(minutes.map(|minute| minute * step_ms));
+    let hold = |bytes| reader.resize(held, held.size() + bytes);
+    for series in target_series(&found.into_inner(), range_ms, hold)? {
+        if is_selected(&series.labels, &selector.matchers) {
+            merger.add(series, &Origin::default(), &Samples::default());
         }
-        let floats = Samples {
-            values: vec![1.0; times.len()],
-            times: times.into(),
-        };
-        merger.add(
-            Series {
-                labels,
-                floats,
-                ..Series::default()
-            },
-            0,
-            &Samples::default(),
-        );
     }
     Ok(())
 }

@@ -174,7 +174,7 @@ fn points_of(
     cells: &[f64],
     (last_ms, step_ms): (i64, i64),
 ) -> Points {
-    let (mut points, mut totals) = (Points::new(Arc::new(stored)), Vec::new());
+    let (mut points, mut totals) = (Points::new(Arc::new(stored), None), Vec::new());
     for (back, cell) in cells.chunks_exact(bounds.len() + 2).enumerate().rev() {
         let (time_ms, mut count) = (last_ms - back as i64 * step_ms, 0.0);
         totals.clear();

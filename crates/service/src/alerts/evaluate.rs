@@ -204,8 +204,12 @@ impl Evaluator {
         Ok(all)
     }
 
-    /// The samples of a rule for the window that ends at this time.
-    pub(crate) async fn samples(&self, rule: &Rule, to_ms: i64) -> Result<Vec<Sample>, Refusal> {
+    /// The samples of a rule for the window that ends at this time, and the warnings of its query.
+    pub(crate) async fn samples(
+        &self,
+        rule: &Rule,
+        to_ms: i64,
+    ) -> Result<(Vec<Sample>, Vec<String>), Refusal> {
         let (service, caller, window) = (&self.service, &self.caller, frame(to_ms, rule.window_ms));
         let excess = rule.excess.clone();
         excess.map_err(|excess| Refusal::Precondition(excess.0))?;
@@ -223,7 +227,8 @@ impl Evaluator {
                     change,
                     &self.known_errors,
                 ))
-                .await;
+                .await
+                .map(|samples| (samples, Vec::new()));
             }
             (Source::Silent(lookback_ms), _) => {
                 let (by, search) = (
@@ -263,7 +268,10 @@ impl Evaluator {
             });
             Some(sample(series.labels, value?))
         };
-        Ok(whole(found)?.series.into_iter().filter_map(last).collect())
+        let Found {
+            series, warnings, ..
+        } = whole(found)?;
+        Ok((series.into_iter().filter_map(last).collect(), warnings))
     }
 
     /// The alerts for the samples of a rule. It computes for up to a second.

@@ -163,7 +163,7 @@ impl Replay {
         let evaluate = |step: i64| async move {
             let at_ms = from_ms + step * step_ms;
             let samples = match past {
-                Some(past) => Ok(self.samples_in(past, kind, at_ms - offset_ms)),
+                Some(past) => Ok((self.samples_in(past, kind, at_ms - offset_ms), Vec::new())),
                 None => self.evaluator.samples(rule, at_ms - offset_ms).await,
             };
             (at_ms, samples)
@@ -176,7 +176,9 @@ impl Replay {
             request::check()?;
             let known = BTreeSet::from_iter(state.alerts.iter().map(|alert| &alert.labels));
             let is_known = |labels: &Labels| known.contains(labels);
-            let matches = (self.evaluator).matches(rule, samples?, is_known, at_ms - offset_ms)?;
+            let (samples, warnings) = samples?;
+            let matches = (self.evaluator).matches(rule, samples, is_known, at_ms - offset_ms)?;
+            let matches = matches.warned(&warnings);
             for change in state.step(rule, at_ms, Ok(matches)) {
                 let Some(alert) = &change.alert else {
                     return Err(Refusal::Invalid(change.reason));

@@ -144,14 +144,15 @@ async fn result(
     counted: Option<Vec<Sample>>,
     to_ms: i64,
 ) -> Result<Matches, Refusal> {
-    let samples = match counted {
-        Some(samples) => samples,
+    let (samples, warnings) = match counted {
+        Some(samples) => (samples, Vec::new()),
         None => Box::pin(evaluator.samples(&rule, to_ms)).await?,
     };
     if rule.is_recording() {
         Box::pin(evaluator.record(&rule, samples, to_ms)).await?;
-        return Ok(Matches::default());
+        return Ok(Matches::default().warned(&warnings));
     }
     let is_known = |labels: &Labels| known.contains(&hash(labels));
-    request::compute(|| evaluator.matches(&rule, samples, is_known, to_ms))
+    let matches = request::compute(|| evaluator.matches(&rule, samples, is_known, to_ms))?;
+    Ok(matches.warned(&warnings))
 }

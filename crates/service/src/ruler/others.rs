@@ -69,11 +69,13 @@ async fn answer(service: Service, share: Share, request: Request) -> Option<Vec<
         let rules: Vec<_> = group.stored_rules().collect::<Result<_, _>>().ok()?;
         match &Vec::from_iter(&rules)[..] {
             [] => None,
-            [rule] => Some(vec![
-                Box::pin(evaluator.samples(rule, request.to_ms))
+            [rule] => {
+                let (samples, warnings) = Box::pin(evaluator.samples(rule, request.to_ms))
                     .await
-                    .ok()?,
-            ]),
+                    .ok()?;
+                // The leader then runs the query itself, and shows them.
+                warnings.is_empty().then(|| vec![samples])
+            }
             rules => Box::pin(evaluator.count(rules, request.to_ms)).await.ok(),
         }
     };

@@ -118,21 +118,27 @@ async fn deltas_add_up_and_equal_times_have_one_sample() {
     let ended = point(30, &[], json!({ "asDouble": 0, "flags": 1 }));
     let level = gauge("level", [value(20, &[], 2.0), value(10, &[], 1.0), ended]);
     node.send(&[deltas.clone(), level.clone()]).await;
-    // A retry, and other values for the same times.
+    // A retry, and another delta for the same time.
     node.send(&[deltas, level]).await;
     node.send(&[counter("jobs", 1, [value(120, &[], 1.0)])])
-        .await;
-    node.send(&[gauge("level", [value(10, &[], 7.0), value(20, &[], -1.0)])])
         .await;
     node.expect_in_both_tiers(&[
         ("increase(jobs_total[2m])", 120, "{} 10"),
         ("rate(jobs_total[10s])", 60, "{} 0.3"),
-        ("level", 10, "level{} 7"),
+        ("level", 10, "level{} 1"),
         ("level", 29, "level{} 2"),
         ("level", 30, ""),
         ("count_over_time(level[1m])", 30, "{} 2"),
     ])
     .await;
+
+    node.send(&[gauge("level", [value(10, &[], 7.0), value(20, &[], -1.0)])])
+        .await;
+    for (second, largest) in [(10, "7"), (29, "2")] {
+        let response = node.instant("level", second).await;
+        assert_eq!(response["data"]["result"][0]["value"][1], largest);
+        assert_contains(&response["warnings"].to_string(), "contradict each other");
+    }
 
     for (host, seconds) in [("a", [10, 30]), ("b", [20, 40])] {
         let points = seconds.map(|second| value(second, &[], 1.0));
