@@ -15,6 +15,7 @@ pub(crate) mod join_filters;
 pub(crate) mod join_keys;
 pub(crate) mod multisets;
 pub(crate) mod order_by_position;
+pub(crate) mod ordered_subqueries;
 pub(crate) mod regexes;
 pub(crate) mod similar_to;
 pub(crate) mod top_groups;

@@ -14,6 +14,7 @@ use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::enforce_distribution::EnforceDistribution;
 use datafusion::physical_optimizer::filter_pushdown::FilterPushdown;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
+use datafusion::physical_optimizer::output_requirements::OutputRequirements;
 use datafusion::physical_plan::ExecutionPlan;
 
 use crate::optimizer::distinct::SharedDistinct;
@@ -25,6 +26,7 @@ use crate::runtime::{Scope, check_cancelled};
 use crate::spill::{DistinctAsGroups, Spill};
 use crate::upstream::aggregate_statistics;
 use crate::upstream::join_filters::BelowJoins;
+use crate::upstream::ordered_subqueries::BesideSubqueries;
 use crate::upstream::unique_keys::{DEPENDENT_RULES, ForgetWrongKeys};
 
 pub(super) type LogicalRule = Arc<dyn OptimizerRule + Send + Sync>;
@@ -79,6 +81,9 @@ fn common() -> Result<Vec<PhysicalRule>> {
         rules.extend([Arc::new(StopIfCancelled), rule]);
     }
     replace(&mut rules, &aggregate_statistics::rule(), |_| Vec::new())?;
+    replace(&mut rules, &OutputRequirements::new_add_mode(), |rule| {
+        vec![Arc::new(BesideSubqueries(rule))]
+    })?;
     for filters in [
         FilterPushdown::new(),
         FilterPushdown::new_post_optimization(),
