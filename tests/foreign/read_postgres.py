@@ -76,14 +76,13 @@ def check_errors(connection: Connection) -> None:
         (errors.DivisionByZero, "zero", "SELECT 1 / bot_score FROM events"),
         (errors.ReadOnlySqlTransaction, "only reads", "DELETE FROM events"),
         (errors.FeatureNotSupported, "table function", "SELECT * FROM read_csv('x')"),
-        (errors.FeatureNotSupported, "Flight SQL", "COPY (SELECT 1) TO STDOUT (FORMAT binary)"),
+        (errors.FeatureNotSupported, "STDOUT", "COPY (SELECT 1) TO 'rows.csv'"),
         (errors.InsufficientResources, "30000", "SELECT a.bot_score FROM events a, events b, events c"),
         (errors.InsufficientResources, "query_memory", "SELECT count(*) FROM generate_series(1, 9000000000)"),
         (errors.InsufficientResources, "query_memory", "SELECT repeat(typname, 900000000) FROM pg_type"),
         (errors.InvalidParameterValue, "DateStyle", "SET DateStyle = German"),
         (errors.InvalidParameterValue, "Mars", "SET TIME ZONE 'Mars'"),
         (errors.InvalidParameterValue, "public", "SET search_path = other"),
-        (errors.InvalidParameterValue, "serializable", "BEGIN ISOLATION LEVEL SERIALIZABLE"),
         (errors.UndefinedObject, "work_mem", "SET work_mem = '1GB'"),
     ]:
         expect_error(kind, part, rows, connection, sql)
@@ -100,7 +99,7 @@ def check_parameters(connection: Connection) -> None:
             sql = "SELECT " + ", ".join([form] * len(plain))
             expect_equal(list(rows(connection, sql, plain, binary=form == "%b", prepare=prepare)[0]), plain, form)
         name = uuid.uuid4()
-        expect_equal(rows(connection, f"SELECT {form}, {form}", [Decimal("-12345.678"), name]), [(-12345.678, str(name))])
+        expect_equal(rows(connection, f"SELECT {form}, {form}", [Decimal("-12345.678"), name]), [(Decimal("-12345.678"), str(name))])
         count = "SELECT count(*) FROM events WHERE "
         expect_equal(value(connection, count + f"timestamp BETWEEN {form} AND {form}", [noon.date(), noon]), 40)
         expect_equal(value(connection, count + f"id = ANY({form})", [["e001", 'a,"b', "e002"]]), 2)
@@ -126,7 +125,7 @@ def check_types(connection: Connection) -> None:
         ("18446744073709551615", Decimal(2**64 - 1)),
         ("'-1234567890123456789012345678.0123456789'::decimal(38, 10)", Decimal("-1234567890123456789012345678.0123456789")),
         ("arrow_cast('0.00001', 'Decimal256(50, 5)')", Decimal("0.00001")),
-        ("'1969-12-31 23:59:59.123456789'::timestamp", dt.datetime(1969, 12, 31, 23, 59, 59, 123456)),
+        ("'1969-12-31 23:59:59.123456789'::timestamp", dt.datetime(1969, 12, 31, 23, 59, 59, 123457)),
         ("arrow_cast(86400, 'Timestamp(s)')", dt.datetime(1970, 1, 2)),
         ("arrow_cast(86400000, 'Date64')", dt.date(1970, 1, 2)),
         ("arrow_cast(-90000000, 'Duration(ms)')", dt.timedelta(hours=-25)),
@@ -233,6 +232,7 @@ EXPRESSIONS = [
     "to_char(t, 'YYYY-MM-DD\"T\"HH24:MI:SS.MS US OF'), to_char(t::date, 'Day Dy DY month Mon FMMonth FMDD, YY'), to_char(t::timestamp, 'HH12 am PM Q IYYY-IW-ID DDD D WW W')",
     "1e15::float8, 1e14::float8, 0.0001::float8, -0.00001234::float8, 'NaN'::float8, '-Infinity'::float8, 0.1::real, 1.50::numeric(5, 2), true",
     "interval '1 year 2 months -3 days 4 hours', interval '-1 day 0.5 seconds', interval '0 seconds', interval '-100:30:00', ARRAY[t], decode('00ff', 'hex')",
+    "10^2, 1.5^2, 1234567.89::float, extract(minute FROM t - '1999-01-01 10:00'), (19.99*100)::int, 30 * interval '1 day', 411522.625::real, 1e23::float8",
     "md5('a'), 'a_b' LIKE 'a/_b' ESCAPE '/', 'axb' LIKE 'a/_b' ESCAPE '/', 2 = ANY('{1,2}'), '{1,2}'::int[], ARRAY['a b', NULL]",
 ]
 
@@ -244,6 +244,10 @@ def compare_with_postgresql(connection: Connection) -> int:
         assert rows
         columns = range(rows.nfields)
         return [[rows.ftype(at) for at in columns], *([rows.get_value(row, at) for at in columns] for row in range(rows.ntuples))]
+
+    def copied(server: Connection, sql: str) -> bytes:
+        with server.cursor().copy(sql.encode()) as parts:
+            return b"".join(map(bytes, parts))
 
     events = [{"id": f"t{at}", "event_type": "track", "event_name": "time", "timestamp": time.replace(" ", "T") + ":00"} for at, time in enumerate(TIMES)]
     post("/v1/native", events)
@@ -257,6 +261,10 @@ def compare_with_postgresql(connection: Connection) -> int:
             sql = f"SELECT {expressions} FROM (SELECT id, timestamp AS t FROM events WHERE event_name = 'time') AS times ORDER BY id"
             expect_equal(result(connection, sql), result(oracle, sql), f"{zone}: {expressions}")
             count += 1
+    texts = r"SELECT id, timestamp, NULL, '', E'a\tb\\\n\"c,', '\.', 1.50, ARRAY['a b'] FROM events WHERE event_name = 'time' ORDER BY id"
+    for options in ["", "BINARY", "(FORMAT binary)", "CSV HEADER", "(FORMAT csv, DELIMITER ';', NULL 'none')", "(DELIMITER '|', HEADER true)"]:
+        expect_equal(*(copied(server, f"COPY ({texts}) TO STDOUT {options}") for server in [connection, oracle]), options)
+        count += 1
     named = "SELECT count(*), 1, 1, max(id)::text, CASE WHEN true THEN 1 END, 2 AS \"A\", current_schema FROM events"
     expect_equal(*([column.name for column in server.execute(named).description or []] for server in [connection, oracle]))
     return count

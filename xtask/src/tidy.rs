@@ -34,6 +34,7 @@ const LAYERS: &[Layer] = &[
     layer("visitor", &[], &[]),
     layer("grouping", &[], &[]),
     layer("traces", &[], &[]),
+    layer("pgtypes", &[], &[]),
     layer("promql", &[], &["promql-parser"]),
     layer("panels", &["schema", "promql"], &[]),
     layer("alerts", &["schema", "panels", "promql"], &[]),
@@ -77,7 +78,7 @@ const LAYERS: &[Layer] = &[
         "query",
         &[
             "schema", "memory", "lake", "catalog", "visitor", "grouping", "sources", "traces",
-            "promql", "series",
+            "promql", "series", "pgtypes",
         ],
         &["datafusion", "object_store", "parquet", "tonic"],
     ),

@@ -5,6 +5,7 @@
 
 mod cancel;
 mod command;
+mod copy;
 mod dialogue;
 mod failure;
 mod frontend;
@@ -16,7 +17,6 @@ mod rows;
 mod session;
 mod settings;
 mod transaction;
-mod values;
 mod watch;
 mod wire;
 

@@ -20,9 +20,9 @@ pub use crate::functions::calendar::{Calendar, Grain};
 pub use crate::functions::percentile::{Percentile, percentile};
 pub use crate::functions::value_counts::{VALUES_MAX, ValueCount, ValueCounts};
 pub use crate::functions::window_funnel::attempt::{Mode, Rules, STEPS_MAX, Window};
-pub use crate::functions::zone::Zone;
 pub use crate::functions::{CohortRetention, CohortRule, EXACT_SUM, TIME_BUCKET, WindowFunnel};
 pub use crate::runtime::Attempts;
+pub use watershed_pgtypes::zone::Zone;
 
 /// Longest path of a field, bytes.
 const FIELD_BYTES_MAX: usize = 1_024;

@@ -16,6 +16,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::functions::percentile::Percentile;
+use crate::functions::postgres::Call;
 use crate::functions::window_funnel::Form;
 use crate::functions::window_funnel::attempt::Rules;
 use crate::functions::{CohortRetention, CohortRule, Internal, WindowFunnel};
@@ -45,6 +46,7 @@ enum Scalar {
     Date,
     PersonOf,
     HasPerson,
+    Postgres(Call),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -72,7 +74,6 @@ enum Window {
 /// Encodes and decodes the functions of one operator, and the references to its inputs.
 #[derive(Clone, Debug)]
 pub(crate) struct Codec {
-    /// The functions that every node has. A session may have others, such as those of PostgreSQL.
     pub(crate) registry: &'static TaskContext,
     /// Set by the first function that resolves persons.
     pub(crate) links: Arc<OnceLock<Arc<Links>>>,
@@ -81,10 +82,8 @@ pub(crate) struct Codec {
 
 impl Codec {
     pub(crate) fn new(links: Option<Arc<Links>>) -> Self {
-        static REGISTRY: OnceLock<Arc<TaskContext>> = OnceLock::new();
         Self {
-            registry: REGISTRY
-                .get_or_init(|| crate::functions::session(Default::default()).task_ctx()),
+            registry: crate::functions::registry(),
             links: Arc::new(links.map(OnceLock::from).unwrap_or_default()),
             inputs: Vec::new(),
         }
@@ -96,6 +95,8 @@ impl Codec {
             Scalar::Bounded(Box::new(self.describe(function)))
         } else if let Some(internal) = inner.downcast_ref() {
             Scalar::Internal(*internal)
+        } else if let Some(call) = inner.downcast_ref() {
+            Scalar::Postgres(Call::clone(call))
         } else if let Some(PersonOf(links)) = inner.downcast_ref() {
             self.links.get_or_init(|| Arc::clone(links));
             Scalar::PersonOf
@@ -116,6 +117,7 @@ impl Codec {
             Scalar::Registered => self.registry.udf(name)?,
             Scalar::Bounded(inner) => Arc::new(Bounded(self.scalar(name, *inner)?).into()),
             Scalar::Internal(internal) => Arc::new(internal.into()),
+            Scalar::Postgres(call) => Arc::new(call.into()),
             Scalar::Date => dates::replacement(name).ok_or_else(unknown)?,
             Scalar::PersonOf => Arc::new(person()?.into()),
             Scalar::HasPerson => Arc::new(HasPerson(person()?).into()),

@@ -63,7 +63,7 @@ pub enum QueryError {
     Disk(String),
     /// A PromQL query selects too much.
     #[error(
-        "too many series: {what} has more than {limit}; add label filters, shorten the time range, or raise the setting promql.series_max"
+        "too many series: {what} has more than {limit}; add label filters, or raise the setting promql.series_max"
     )]
     TooManySeries {
         /// The selector.

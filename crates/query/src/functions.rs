@@ -15,17 +15,18 @@ mod json_get;
 pub(crate) mod json_syntax;
 pub(crate) mod pattern;
 pub(crate) mod percentile;
+pub(crate) mod postgres;
+mod power;
 mod single;
 pub(crate) mod spans;
 pub(crate) mod time_bucket;
 pub(crate) mod value_counts;
 mod visitor;
 pub(crate) mod window_funnel;
-pub(crate) mod zone;
 
 use std::sync::{Arc, LazyLock};
 
-use datafusion::execution::{SessionStateBuilder, SessionStateDefaults};
+use datafusion::execution::{SessionStateBuilder, SessionStateDefaults, TaskContext};
 use datafusion::functions::math::signum;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
 use datafusion::prelude::SessionContext;
@@ -35,6 +36,7 @@ pub(crate) use grouping::EXCEPTION_FINGERPRINT;
 pub(crate) use internal::{Internal, map_values};
 pub(crate) use spans::{SPAN_KIND, SPAN_WEIGHT};
 pub(crate) use visitor::{IS_CRAWLER, URL_HOST, URL_PARAMETER, URL_ROUTE, USER_AGENT};
+pub(crate) use watershed_pgtypes::zone;
 pub use window_funnel::WindowFunnel;
 
 /// Text of a value inside a JSON text.
@@ -59,6 +61,7 @@ static COHORT_RETENTION: LazyLock<Arc<AggregateUDF>> =
 pub(crate) fn session(state: SessionStateBuilder) -> SessionContext {
     let mut planners = SessionStateDefaults::default_expr_planners();
     planners.insert(0, Arc::new(json_syntax::JsonOperators));
+    planners.push(Arc::new(power::Power));
     let state = state
         .with_expr_planners(planners)
         .with_scalar_functions(SCALARS.clone())
@@ -67,6 +70,13 @@ pub(crate) fn session(state: SessionStateBuilder) -> SessionContext {
         .with_window_functions(SessionStateDefaults::default_window_functions())
         .with_table_function_list(SessionStateDefaults::default_table_functions());
     SessionContext::new_with_state(state.build())
+}
+
+/// The functions that every node has. A session may have others.
+pub(crate) fn registry() -> &'static TaskContext {
+    static REGISTRY: LazyLock<Arc<TaskContext>> =
+        LazyLock::new(|| session(SessionStateBuilder::new()).task_ctx());
+    &REGISTRY
 }
 
 // All sessions share these. A function that is made twice differs from itself, and then its plans

@@ -1,20 +1,21 @@
 //! SQL as PostgreSQL's clients write it: its catalogs, types, parameters, time zones and names.
 //!
-//! A statement is parsed and limited like any other. Its syntax tree is then translated, and its
-//! plan adjusted to the session. Statements of other protocols never come here.
+//! A statement is parsed and limited like any other. Its syntax tree is then translated and marked,
+//! each expression is typed while DataFusion plans it, and the plan is adjusted. Statements of other
+//! protocols never come here.
 
-mod array_literal;
 mod catalog;
-mod epoch;
 mod expressions;
-mod local_times;
+mod keys;
+mod marks;
 mod names;
 mod parameters;
 mod relations;
-mod time_zone;
-mod to_char;
+mod shortcuts;
+mod snapshot;
 mod tree;
-mod types;
+mod typing;
+mod unions;
 mod variables;
 
 use std::sync::Arc;
@@ -28,12 +29,12 @@ use datafusion_pg_catalog::pg_catalog::{format_type, quote_ident_udf};
 use watershed_schema::arrow::UTC;
 
 use crate::QueryError;
+use crate::limits::expansion;
 use crate::session::rewrite_expressions;
 
 pub use parameters::Parameter;
-pub use time_zone::TimeZone;
-pub use types::{element_oid, type_oid};
-pub use variables::Variables;
+pub use snapshot::Snapshot;
+pub use variables::{Assignment, Variables};
 
 /// The session of one statement.
 #[derive(Clone, Debug)]
@@ -42,6 +43,8 @@ pub struct Session {
     pub variables: Variables,
     /// Values for `$1`, `$2`, …; `None` to find out their types.
     pub parameters: Option<Vec<Parameter>>,
+    /// Set in a transaction that keeps its snapshot.
+    pub snapshot: Option<Snapshot>,
 }
 
 impl Session {
@@ -57,19 +60,19 @@ impl Session {
         mut parsed: &mut Parsed,
         state: &SessionState,
     ) -> Result<(), QueryError> {
-        if let Parsed::Statement(statement) = parsed {
-            names::assign(statement);
-        }
+        let is_result = matches!(parsed, Parsed::Statement(_));
         while let Parsed::Explain(explain) = parsed {
             parsed = &mut explain.statement;
         }
         let Parsed::Statement(statement) = parsed else {
             return Ok(());
         };
+        names::assign(statement, is_result);
         if let Some(values) = &self.parameters {
             parameters::insert(statement, values)?;
         }
-        relations::translate(statement, &self.variables, state)
+        relations::translate(statement, &self.variables, state)?;
+        marks::insert(statement)
     }
 
     /// Adds PostgreSQL's functions, and those of the `tables` that belong to its catalogs.
@@ -80,11 +83,9 @@ impl Session {
             let function = state.scalar_functions().get(name)?;
             function.inner().with_updated_config(state.config_options())
         });
-        let zone = self.variables.zone;
         let mut functions: Vec<_> = zoned.collect();
         functions.extend([
-            local_times::at_time_zone(zone),
-            to_char::function(zone),
+            typing::Arguments::default().into(),
             format_type::create_format_type_udf(),
             quote_ident_udf::create_quote_ident_udf(),
             quote_ident_udf::create_parse_ident_udf(),
@@ -92,22 +93,40 @@ impl Session {
         for function in functions {
             state.register_udf(Arc::new(function))?;
         }
-        catalog::register(state, tables, &self.variables).await
+        catalog::register(state, tables, &self.variables).await?;
+        state
+            .config_mut()
+            .options_mut()
+            .sql_parser
+            .parse_float_as_decimal = true;
+        let planner = Arc::new(typing::Planner::new(self.variables.zone));
+        state.register_expr_planner(Arc::clone(&planner) as _)?;
+        state.register_relation_planner(Arc::new(unions::InRelations {
+            planner,
+            is_delegating: false.into(),
+        }))
     }
 
-    /// Makes the changes that depend on types.
+    /// Makes the changes that need the whole plan.
     pub(crate) fn adjust(&self, plan: LogicalPlan) -> Result<LogicalPlan> {
+        expansion::expanded_nodes(&plan)?;
         let zone = self.variables.zone;
-        let plan = plan.transform_up_with_subqueries(|node| {
+        let planner = typing::Planner::new(zone);
+        let plan = unions::unify(&planner, plan)?.transform_up_with_subqueries(|node| {
             let is_limit = matches!(node, LogicalPlan::Limit(_));
-            let node = rewrite_expressions(node, &mut |expr, schema| {
-                parameters::infer(expr, schema, is_limit);
-                local_times::complete_seconds(expr, schema);
-                local_times::apply(expr, schema, zone);
-                epoch::add_bounds(expr, schema);
-                Ok(())
+            let mut node = rewrite_expressions(node, &mut |expr, schema| {
+                if is_limit {
+                    parameters::infer_count(expr);
+                }
+                shortcuts::apply(planner.at(schema), expr, zone)
             })?;
-            Ok(Transformed::yes(node))
+            if let LogicalPlan::Filter(filter) = &mut node {
+                shortcuts::add_paths(&mut filter.predicate);
+            }
+            if let Some(snapshot) = &self.snapshot {
+                node = snapshot.apply(node)?;
+            }
+            keys::apply(&planner, node).map(Transformed::yes)
         })?;
         Ok(plan.data)
     }

@@ -1,6 +1,7 @@
 //! PostgreSQL's wire protocol, with real clients.
 
 mod connections;
+mod drivers;
 
 use std::ffi::OsStr;
 use std::path::Path;
@@ -39,7 +40,29 @@ async fn sqlalchemy_and_grafana_read_the_catalogs() {
 #[tokio::test]
 async fn times_and_formats_agree_with_postgresql() {
     let oracle = Postgres::start(&[]);
-    assert_eq!(read_with_python("oracle", &oracle.url).await, 56);
+    assert_eq!(read_with_python("oracle", &oracle.url).await, 66);
+}
+
+/// Compares random expressions with a real PostgreSQL, and fails for any with another type or value.
+fn compare_expressions(seed: u64, count: u64) {
+    let (dir, oracle) = (tempfile::tempdir().expect("a folder"), Postgres::start(&[]));
+    let server = Server::start(dir.path(), &["--shards", "1", "--pg-addr", PG_ADDR.1]);
+    let url = format!("postgresql://anyone@{}/default", server.postgres());
+    let arguments = [
+        &url,
+        &server.http,
+        &oracle.url,
+        &seed.to_string(),
+        &count.to_string(),
+    ];
+    let counts = pyiceberg::run("compare_postgres.py", arguments.map(OsStr::new));
+    let percent = |outcome: &str| counts[outcome].as_u64().unwrap_or(0) * 100 / count;
+    assert!(percent("equal") >= 80 && percent("refused") < 4, "{counts}");
+}
+
+#[test]
+fn random_expressions_have_the_values_of_postgresql() {
+    compare_expressions(1, 1_000);
 }
 
 fn psql(address: &str, key: &str, sql: &str) -> Command {
@@ -65,9 +88,10 @@ fn printed(output: std::io::Result<Output>) -> String {
 
 async fn with_three_actors(settings: &[(&str, &str)]) -> Node {
     let node = Node::start(&[&[PG_ADDR], settings].concat()).await;
-    let event = |(actor, month)| {
+    let event = |(actor, month): (&str, u8)| {
         let time = format!("2025-0{month}-01T20:00:00Z");
-        json!({ "event_type": "track", "event_name": "a", "actor_id": actor, "timestamp": time })
+        json!({ "event_type": "track", "event_name": "a", "actor_id": actor, "timestamp": time,
+            "bot_score": month, "duration_ms": f64::from(month) / 2.0, "properties": { "n": month * 3 } })
     };
     let events = [("ann", 3), ("bob", 4), ("cat", 5)].map(event);
     node.send("/v1/native", &json!(events));
@@ -86,7 +110,7 @@ async fn psql_describes_tables_and_sees_no_erased_rows() {
         run(r"\dt"),
         "public|events|table|anyone\npublic|persons|table|anyone\n"
     );
-    assert_eq!(run(r"\l"), "acme|anyone|UTF8|C|C||libc|\n");
+    assert_eq!(run(r"\l"), "acme|anyone|UTF8|C|C.UTF-8||libc|\n");
     let columns = run(r"\d events");
     assert!(
         columns.contains("\ntimestamp|timestamp with time zone|||\n")
@@ -201,6 +225,17 @@ mod long {
         let with_rows = read_with_python("random", "60").await;
         assert!(with_rows.as_u64().unwrap() >= 30, "{with_rows}");
     }
+
+    /// Together they compare 20 000 expressions.
+    macro_rules! with_seeds {
+        ($($name:ident: $seed:literal),*) => {$(
+            #[test]
+            fn $name() {
+                compare_expressions(watershed_test_support::seed($seed), 4_000);
+            }
+        )*};
+    }
+    with_seeds!(expressions_1: 11, expressions_2: 12, expressions_3: 13, expressions_4: 14, expressions_5: 15);
 
     #[tokio::test]
     async fn jdbc_reads_metadata_and_rows() {

@@ -1,8 +1,8 @@
 //! Recognises the statements that a session handles itself. All others go to the engine.
 
 use super::failure::{self, Failure};
-use super::lexer::Tokens;
-use super::settings;
+use super::lexer::{Tokens, unquoted};
+use super::{copy, settings};
 
 /// No statement about a session needs more.
 const COMMAND_BYTES_MAX: usize = 2 << 10;
@@ -14,6 +14,8 @@ pub(super) enum Command {
     Query {
         sql: String,
         is_show: bool,
+        /// Set if the rows are sent as those of `COPY`.
+        copy: Option<copy::Options>,
     },
     /// With the isolation level, if it names one.
     Begin(Option<String>),
@@ -53,8 +55,12 @@ pub(super) fn parse(sql: &str) -> Result<Command, Failure> {
         "begin" | "start" | "commit" | "end" | "rollback" | "abort" | "savepoint" | "release"
         | "set" | "reset" | "show" | "discard" | "deallocate" | "close" | "unlisten" => {}
         "copy" => {
-            let message = "not supported; send a SELECT, or read large results with Flight SQL on the gRPC port";
-            return refused(failure::NOT_SUPPORTED, message);
+            let (sql, options) = copy::parse(sql)?;
+            return Ok(Command::Query {
+                sql,
+                is_show: false,
+                copy: Some(options),
+            });
         }
         "declare" | "fetch" | "prepare" | "execute" => {
             let message = "not supported; use the driver's prepared statements and fetch size";
@@ -95,7 +101,11 @@ pub(super) fn parse(sql: &str) -> Result<Command, Failure> {
 }
 
 fn query(sql: String, is_show: bool) -> Command {
-    Command::Query { sql, is_show }
+    Command::Query {
+        sql,
+        is_show,
+        copy: None,
+    }
 }
 
 fn folded(token: &str) -> String {
@@ -130,8 +140,10 @@ fn about_session(tokens: &[&str]) -> Option<Command> {
             modes @ ..,
         ] => set_isolation("default_transaction_isolation", modes, false)?,
         ["set", "transaction", modes @ ..] => set_isolation("transaction_isolation", modes, true)?,
+        ["set", "session", "authorization", "default"] => Command::Nothing("SET"),
         ["set", "local", rest @ ..] => set(rest, true)?,
         ["set", "session", rest @ ..] | ["set", rest @ ..] => set(rest, false)?,
+        ["reset", "session", "authorization"] => Command::Nothing("RESET"),
         ["reset", "all"] => Command::ResetAll,
         ["reset", name @ ..] => assignment(setting(name)?, None, false),
         ["discard", "all"] => Command::DiscardAll,
@@ -216,15 +228,6 @@ fn joined(tokens: &[&str]) -> Option<String> {
         _ => unquoted(token),
     });
     parts.collect()
-}
-
-fn unquoted(token: &str) -> Option<String> {
-    for quote in ["'", "\""] {
-        if let Some(rest) = token.strip_prefix(quote) {
-            return Some(rest.strip_suffix(quote)?.replace(&quote.repeat(2), quote));
-        }
-    }
-    (!token.contains(['\'', '$'])).then(|| token.to_owned())
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use pgwire::messages::data::{NoData, ParameterDescription};
 use pgwire::messages::extendedquery::{BindComplete, CloseComplete, ParseComplete};
 use pgwire::messages::response::EmptyQueryResponse;
 use pgwire::messages::startup::{BackendKeyData, SecretKey};
-use watershed_service::postgres::type_oid;
+use watershed_pgtypes::type_oid;
 
 use super::command::{self, Command};
 use super::failure::{self, Failure};
@@ -90,7 +90,7 @@ async fn handle(session: &mut Session<'_>, frame: &Frame) -> Result<(), Failure>
         Message::Describe(Target::Portal(name)) => {
             let (name, mut portal) = session.store.take_portal(name)?;
             // Starting the query here spares planning it twice.
-            match session.start(&mut portal).await? {
+            match session.described(&mut portal).await? {
                 Some(description) => session.wire.send_encoded(description).await?,
                 None => session.wire.send(NoData::new())?,
             }
@@ -128,6 +128,7 @@ async fn query(session: &mut Session<'_>, text: &str) -> Result<(), Failure> {
         let statement = Prepared {
             command: command::parse(sql)?,
             parameter_types: Vec::new(),
+            are_inferred: Vec::new(),
             column_types: OnceLock::new(),
             _held: None,
         };
@@ -139,7 +140,7 @@ async fn query(session: &mut Session<'_>, text: &str) -> Result<(), Failure> {
             running: None,
             _held: None,
         };
-        let description = session.start(&mut portal).await?;
+        let description = session.described(&mut portal).await?;
         (session.wire.send_encoded(description.unwrap_or_default())).await?;
         session.execute(&mut portal, usize::MAX).await?;
         tokio::task::consume_budget().await;
@@ -168,7 +169,16 @@ async fn parse(
     types.resize(types.len().max(lexer::parameter_count(text)), 0);
     let held = (session.store).hold(name.len() + text.len() + size_of_val(&types[..]))?;
     let is_unknown = |oid: &u32| [0, Type::UNKNOWN.oid()].contains(oid);
-    let mut inferred = Vec::new();
+    let (mut inferred, are_inferred) = (Vec::new(), Vec::from_iter(types.iter().map(is_unknown)));
+    // To the engine they are integers, but asyncpg can send only this type before it has read `pg_type`.
+    for number in lexer::lists_of_oids(text) {
+        if let Some(oid) = types
+            .get_mut(number.wrapping_sub(1))
+            .filter(|oid| is_unknown(oid))
+        {
+            *oid = Type::OID_ARRAY.oid();
+        }
+    }
     if let Command::Query { sql, .. } = &command
         && types.iter().any(is_unknown)
     {
@@ -191,6 +201,7 @@ async fn parse(
     let statement = Prepared {
         command,
         parameter_types: types,
+        are_inferred,
         column_types: OnceLock::new(),
         _held: Some(held),
     };
@@ -207,7 +218,7 @@ fn bind(session: &mut Session<'_>, bind: Bind<'_>) -> Result<(), Failure> {
         return Err(Failure::new(failure::DUPLICATE_PORTAL, message));
     }
     let statement = store.statement(bind.statement)?;
-    let parameters = parameters::read(&bind, &statement.parameter_types)?;
+    let parameters = parameters::read(&bind, &statement)?;
     let texts = parameters.iter().flat_map(|parameter| &parameter.text);
     let bytes = texts.map(String::len).sum::<usize>() + size_of_val(&parameters[..]);
     let portal = Portal {
@@ -226,7 +237,9 @@ async fn describe(session: &mut Session<'_>, name: &str) -> Result<(), Failure> 
     let statement = session.store.statement(name)?;
     let types = &statement.parameter_types;
     let columns = match &statement.command {
-        Command::Query { sql, .. } => Some(session.describe(sql, Some(types)).await?.columns),
+        Command::Query {
+            sql, copy: None, ..
+        } => Some(session.describe(sql, Some(types)).await?.columns),
         _ => None,
     };
     session

@@ -29,7 +29,7 @@ pub(super) const SHUTDOWN: &str = "57P01";
 pub(super) const IDLE: &str = "57P05";
 
 /// The classes of invalid statements, by a part of the engine's message.
-const INVALID: [(&str, &str); 11] = [
+const INVALID: [(&str, &str); 14] = [
     ("invalid SQL: no column ", "42703"),
     ("invalid SQL: no table ", "42P01"),
     ("invalid SQL: no function ", "42883"),
@@ -40,7 +40,10 @@ const INVALID: [(&str, &str); 11] = [
     ("params: ", "42P02"),
     (" at Line: ", SYNTAX),
     ("Divide by zero", "22012"),
+    ("division by zero", "22012"),
     ("Cannot cast", "22P02"),
+    ("invalid input for ", "22P02"),
+    ("out of range for ", "22003"),
 ];
 
 /// An error for the client.

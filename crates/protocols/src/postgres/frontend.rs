@@ -40,6 +40,10 @@ pub(super) struct Bind<'a> {
 pub(super) struct Formats(Vec<bool>);
 
 impl Formats {
+    pub(super) fn all(are_binary: bool) -> Self {
+        Self(vec![are_binary])
+    }
+
     pub(super) fn bytes(&self) -> usize {
         self.0.len()
     }

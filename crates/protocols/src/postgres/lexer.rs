@@ -95,10 +95,28 @@ pub(super) fn statements(text: &str) -> impl Iterator<Item = &str> + Send {
     })
 }
 
+/// The content of a text or a name.
+pub(super) fn unquoted(token: &str) -> Option<String> {
+    for quote in ["'", "\""] {
+        if let Some(rest) = token.strip_prefix(quote) {
+            return Some(rest.strip_suffix(quote)?.replace(&quote.repeat(2), quote));
+        }
+    }
+    (!token.contains(['\'', '$'])).then(|| token.to_owned())
+}
+
 /// The highest number of a parameter.
 pub(super) fn parameter_count(sql: &str) -> usize {
     let numbers = Tokens(sql).filter_map(|token| token.strip_prefix('$')?.parse::<u16>().ok());
     numbers.max().map_or(0, usize::from)
+}
+
+/// The numbers of the parameters that are cast to `oid[]`.
+pub(super) fn lists_of_oids(sql: &str) -> impl Iterator<Item = usize> {
+    let mut tokens = Tokens(sql);
+    let with_rest = std::iter::from_fn(move || Some((tokens.next()?, tokens.0)));
+    let lists = with_rest.filter(|(_, rest)| rest.starts_with("::oid[]"));
+    lists.filter_map(|(token, _)| token.strip_prefix('$')?.parse().ok())
 }
 
 #[cfg(test)]

@@ -1,13 +1,18 @@
 //! Turns the values of parameters into texts, which the engine reads by their types.
 
 use pgwire::api::Type;
-use watershed_service::postgres::{Parameter, element_oid};
+use watershed_pgtypes::element_oid;
+use watershed_pgtypes::print::{self, DAY_US, EPOCH_DAYS, display};
+use watershed_service::postgres::Parameter;
 
 use super::failure::{self, Failure};
 use super::frontend::{Bind, Reader, utf8};
-use super::values::{self, DAY_US, EPOCH_DAYS, display};
+use super::portal::Prepared;
 
-pub(super) fn read(bind: &Bind<'_>, types: &[u32]) -> Result<Vec<Parameter>, Failure> {
+const NUMERIC_DIGITS_MAX: usize = 1_000;
+
+pub(super) fn read(bind: &Bind<'_>, statement: &Prepared) -> Result<Vec<Parameter>, Failure> {
+    let types = &statement.parameter_types;
     if bind.values.len() != types.len() {
         let (given, wanted) = (bind.values.len(), types.len());
         let message = format!("Bind has {given} values, but the statement has {wanted} parameters");
@@ -41,6 +46,7 @@ pub(super) fn read(bind: &Bind<'_>, types: &[u32]) -> Result<Vec<Parameter>, Fai
         });
         Ok(Parameter {
             oid,
+            is_inferred: statement.are_inferred[number - 1],
             text: text.transpose()?,
         })
     });
@@ -60,13 +66,13 @@ fn binary(out: &mut Vec<u8>, oid: u32, bytes: &[u8]) -> Option<()> {
         Type::INT4 => display(out, int()?),
         Type::OID => display(out, int()?.cast_unsigned()),
         Type::INT8 => display(out, long()?),
-        Type::FLOAT4 => values::float(out, f32::from_bits(int()?.cast_unsigned())),
-        Type::FLOAT8 => values::float(out, f64::from_bits(long()?.cast_unsigned())),
+        Type::FLOAT4 => print::float(out, f32::from_bits(int()?.cast_unsigned())),
+        Type::FLOAT8 => print::float(out, f64::from_bits(long()?.cast_unsigned())),
         Type::NUMERIC => numeric(out, bytes)?,
-        Type::DATE => values::date(out, i64::from(int()?) + i64::from(EPOCH_DAYS), |_| {})?,
-        Type::TIME => values::time(out, long().filter(|us| (0..DAY_US).contains(us))?),
-        Type::TIMESTAMP => values::timestamp(out, us()?, None)?,
-        Type::TIMESTAMPTZ => values::timestamp(out, us()?, Some(0))?,
+        Type::DATE => print::date(out, i64::from(int()?) + i64::from(EPOCH_DAYS), |_| {})?,
+        Type::TIME => print::time(out, long().filter(|us| (0..DAY_US).contains(us))?),
+        Type::TIMESTAMP => print::timestamp(out, us()?, None)?,
+        Type::TIMESTAMPTZ => print::timestamp(out, us()?, Some(0))?,
         Type::INTERVAL => {
             let mut reader = Reader(bytes);
             let us = i64::from_be_bytes(reader.bytes().ok()?);
@@ -79,7 +85,7 @@ fn binary(out: &mut Vec<u8>, oid: u32, bytes: &[u8]) -> Option<()> {
         }
         Type::BYTEA => {
             out.extend_from_slice(b"\\x");
-            values::hex(out, bytes);
+            print::hex(out, bytes);
         }
         Type::UUID => display(out, uuid::Uuid::from_slice(bytes).ok()?),
         Type::JSONB => out.extend_from_slice(bytes.strip_prefix(&[1])?),
@@ -91,12 +97,12 @@ fn binary(out: &mut Vec<u8>, oid: u32, bytes: &[u8]) -> Option<()> {
     Some(())
 }
 
-/// Writes the digits and an exponent, so that the text is as short as the value.
+/// Writes the digits down to the last that is shown, and an exponent.
 fn numeric(out: &mut Vec<u8>, bytes: &[u8]) -> Option<()> {
     let (words, []) = bytes.as_chunks() else {
         return None;
     };
-    let ([count, weight, sign, _scale], digits) = words.split_first_chunk()?;
+    let ([count, weight, sign, scale], digits) = words.split_first_chunk()?;
     if usize::from(u16::from_be_bytes(*count)) != digits.len() {
         return None;
     }
@@ -110,11 +116,16 @@ fn numeric(out: &mut Vec<u8>, bytes: &[u8]) -> Option<()> {
     };
     display(out, start);
     if start.ends_with('.') {
-        for digit in digits.iter().chain([&[0, 0]]) {
+        let (start, exponent) = (out.len(), 4 * (i32::from(i16::from_be_bytes(*weight)) + 1));
+        for digit in digits {
             let digit = Some(u16::from_be_bytes(*digit)).filter(|digit| *digit < 10_000)?;
             display(out, format_args!("{digit:04}"));
         }
-        let exponent = 4 * (i32::from(i16::from_be_bytes(*weight)) + 1);
+        let shown = usize::try_from(exponent + i32::from(u16::from_be_bytes(*scale))).ok();
+        out.resize(
+            start + shown.filter(|shown| *shown <= NUMERIC_DIGITS_MAX)?,
+            b'0',
+        );
         display(out, format_args!("e{exponent}"));
     }
     Some(())
@@ -132,7 +143,7 @@ fn array(out: &mut Vec<u8>, oid: u32, mut reader: Reader<'_>) -> Option<()> {
         out.extend((at > 0).then_some(b','));
         let start = out.len();
         match reader.value().ok()? {
-            Some(bytes) => binary(out, oid, bytes).map(|()| values::quote_element(out, start))?,
+            Some(bytes) => binary(out, oid, bytes).map(|()| print::quote_element(out, start))?,
             None => out.extend_from_slice(b"NULL"),
         }
     }
@@ -153,7 +164,7 @@ mod tests {
         for _ in 0..1_000 {
             let (whole, fraction) = (random.i64(..) >> random.u8(..64), random.u32(..));
             let (text, mut bytes, mut read) = (format!("{whole}.{fraction}"), vec![], vec![]);
-            values::numeric(&mut bytes, &text).unwrap();
+            crate::postgres::rows::numeric(&mut bytes, &text).unwrap();
             numeric(&mut read, &bytes).unwrap();
             assert_eq!(utf8(&read).unwrap().parse::<f64>(), text.parse());
             let length = random.choice([0, 1, 2, 4, 8, 12, 16, 28]).unwrap();
@@ -163,7 +174,7 @@ mod tests {
             for oid in &types {
                 let mut text = Vec::new();
                 binary(&mut text, *oid, &bytes);
-                assert!(text.len() <= 64 + 4 * bytes.len());
+                assert!(text.len() <= 64 + NUMERIC_DIGITS_MAX + 4 * bytes.len());
             }
         }
     }

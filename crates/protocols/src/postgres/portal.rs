@@ -28,6 +28,8 @@ pub(super) struct Held {
 pub(super) struct Prepared {
     pub(super) command: Command,
     pub(super) parameter_types: Vec<u32>,
+    /// Whether the client has left each of them open.
+    pub(super) are_inferred: Vec<bool>,
     /// Set once the client has been sent them.
     pub(super) column_types: OnceLock<Vec<u32>>,
     pub(super) _held: Option<Held>,
@@ -47,7 +49,7 @@ pub(super) struct Portal {
 
 pub(super) struct Running {
     pub(super) pieces: Pieces,
-    /// Whole `DataRow` messages.
+    /// Whole messages, one for each row.
     pub(super) unsent: Bytes,
     pub(super) _slot: OwnedSemaphorePermit,
 }

@@ -17,11 +17,12 @@ use bytes::{BufMut as _, BytesMut};
 use pgwire::api::Type;
 use pgwire::messages::Message as _;
 use pgwire::messages::data::{FieldDescription, RowDescription};
+use watershed_pgtypes::print::{self, DAY_US, EPOCH_DAYS, display};
+use watershed_pgtypes::{Numeric, TimeZone, element_oid, type_oid};
 use watershed_service::Encoder;
-use watershed_service::postgres::{TimeZone, element_oid, type_oid};
 
+use super::copy;
 use super::frontend::Formats;
-use super::values::{self, DAY_US, EPOCH_DAYS, display};
 
 /// Writes the value of a row that is not NULL. Returns `None` if its type cannot hold it.
 type Write = Box<dyn FnMut(usize, &mut Vec<u8>) -> Option<()>>;
@@ -29,6 +30,8 @@ type Write = Box<dyn FnMut(usize, &mut Vec<u8>) -> Option<()>>;
 pub(super) struct Rows {
     pub(super) formats: Formats,
     pub(super) zone: TimeZone,
+    pub(super) copy: Option<copy::Options>,
+    pub(super) has_rows: bool,
     /// The types that the client was sent for the statement.
     pub(super) described: Option<Vec<u32>>,
 }
@@ -42,10 +45,13 @@ pub(super) fn types(schema: &Schema) -> Vec<u32> {
     fields.map(|field| type_oid(field.data_type())).collect()
 }
 
+fn name(field: &Field) -> &str {
+    field.name().split('\0').next().unwrap_or_default()
+}
+
 pub(super) fn description(schema: &Schema, are_binary: &[bool]) -> RowDescription {
     let columns = schema.fields().iter().zip(types(schema)).zip(are_binary);
     let columns = columns.map(|((field, oid), is_binary)| {
-        let name = field.name().split('\0').next().unwrap_or_default();
         let bytes = match Type::from_oid(oid) {
             Some(Type::BOOL) => 1,
             Some(Type::INT2) => 2,
@@ -53,7 +59,15 @@ pub(super) fn description(schema: &Schema, are_binary: &[bool]) -> RowDescriptio
             Some(Type::INT8 | Type::FLOAT8 | Type::TIME | Type::TIMESTAMP | Type::TIMESTAMPTZ) => 8,
             _ => -1,
         };
-        FieldDescription::new(name.to_owned(), 0, 0, oid, bytes, -1, (*is_binary).into())
+        FieldDescription::new(
+            name(field).to_owned(),
+            0,
+            0,
+            oid,
+            bytes,
+            -1,
+            (*is_binary).into(),
+        )
     });
     RowDescription::new(columns.collect())
 }
@@ -70,6 +84,12 @@ impl Encoder for Rows {
             return Err(invalid(
                 "the values change the types of the prepared statement; cast its columns",
             ));
+        }
+        if let Some(copy) = &self.copy {
+            let names = Vec::from_iter(schema.fields().iter().map(|field| name(field)));
+            return copy
+                .begin(&names)
+                .ok_or_else(|| invalid("too many columns"));
         }
         let mut out = BytesMut::new();
         let description = description(schema, &self.are_binary(schema.fields().len())?);
@@ -96,13 +116,19 @@ impl Encoder for Rows {
             });
             written.ok_or_else(|| invalid("a time or a length is out of PostgreSQL's range"))?;
         }
+        if let Some(copy) = &self.copy {
+            let is_first = !std::mem::replace(&mut self.has_rows, true);
+            out = copy
+                .rows(&out, is_first)
+                .ok_or_else(|| invalid("a row is too long"))?;
+        }
         out.shrink_to_fit();
         Ok(out)
     }
 }
 
 /// Precedes what `write` adds by its length plus `more`.
-fn with_length(
+pub(super) fn with_length(
     out: &mut Vec<u8>,
     more: usize,
     write: impl FnOnce(&mut Vec<u8>) -> Option<()>,
@@ -196,16 +222,14 @@ fn writer(values: &ArrayRef, is_binary: bool, zone: TimeZone) -> Result<Write, A
         (Type::INT2, true) => number::<Int16Type>(values, Vec::put_i16),
         (Type::INT4, true) => number::<Int32Type>(values, Vec::put_i32),
         (Type::INT8, true) => number::<Int64Type>(values, Vec::put_i64),
-        (Type::FLOAT4, false) => number::<Float32Type>(values, values::float),
-        (Type::FLOAT8, false) => number::<Float64Type>(values, values::float),
+        (Type::FLOAT4, false) => number::<Float32Type>(values, print::float),
+        (Type::FLOAT8, false) => number::<Float64Type>(values, print::float),
         (Type::FLOAT4, true) => number::<Float32Type>(values, Vec::put_f32),
         (Type::FLOAT8, true) => number::<Float64Type>(values, Vec::put_f64),
         (Type::NUMERIC, false) => text(&decimal_texts(values)?),
         (Type::NUMERIC, true) => {
             let texts = decimal_texts(values)?.as_string::<i32>().clone();
-            Ok(Box::new(move |row, out| {
-                values::numeric(out, texts.value(row))
-            }))
+            Ok(Box::new(move |row, out| numeric(out, texts.value(row))))
         }
         (Type::BYTEA, _) => {
             let values = cast(values, &DataType::Binary)?.as_binary::<i32>().clone();
@@ -213,20 +237,29 @@ fn writer(values: &ArrayRef, is_binary: bool, zone: TimeZone) -> Result<Write, A
                 true => out.extend_from_slice(values.value(row)),
                 false => {
                     out.extend_from_slice(b"\\x");
-                    values::hex(out, values.value(row));
+                    print::hex(out, values.value(row));
                 }
             })
         }
         (Type::DATE, false) => {
-            primitive::<Date32Type>(values, |out, days| values::date(out, days.into(), |_| {}))
+            primitive::<Date32Type>(values, |out, days| print::date(out, days.into(), |_| {}))
         }
         (Type::DATE, true) => primitive::<Date32Type>(values, |out, days| {
             days.checked_sub(EPOCH_DAYS).map(|days| out.put_i32(days))
         }),
-        (Type::TIME, false) => number::<Time64MicrosecondType>(values, values::time),
+        (Type::TIME, false) => number::<Time64MicrosecondType>(values, print::time),
         (Type::TIME, true) => number::<Time64MicrosecondType>(values, Vec::put_i64),
         (Type::TIMESTAMP | Type::TIMESTAMPTZ | Type::INTERVAL, _) => times(values, is_binary, zone),
-        _ => json(values),
+        (Type::JSONB, true) => {
+            let mut text = text(values)?;
+            Ok(Box::new(move |row, out| {
+                // The version of the format.
+                out.push(1);
+                text(row, out)
+            }))
+        }
+        _ if values.data_type().is_nested() => json(values),
+        _ => text(values),
     }
 }
 
@@ -239,6 +272,12 @@ fn text(values: &ArrayRef) -> Result<Write, ArrowError> {
 }
 
 fn decimal_texts(values: &ArrayRef) -> Result<ArrayRef, ArrowError> {
+    if let Some(encoded) = values.as_binary_opt::<i64>() {
+        let texts = encoded
+            .iter()
+            .map(|bytes| Some(Numeric::decode(bytes?)?.to_string()));
+        return Ok(Arc::new(arrow::array::StringArray::from_iter(texts)));
+    }
     let formatter = ArrayFormatter::try_new(values, &FormatOptions::default())?;
     let mut texts = arrow::array::StringBuilder::new();
     for row in 0..values.len() {
@@ -246,6 +285,25 @@ fn decimal_texts(values: &ArrayRef) -> Result<ArrayRef, ArrowError> {
         texts.append_value("");
     }
     Ok(Arc::new(texts.finish()))
+}
+
+/// The binary form of a decimal text: digits of the base 10 000.
+pub(super) fn numeric(out: &mut Vec<u8>, text: &str) -> Option<()> {
+    let unsigned = text.trim_start_matches('-');
+    let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
+    let [before, after] = [whole, fraction].map(|part| part.len().div_ceil(4));
+    out.put_i16((before + after).try_into().ok()?);
+    out.put_i16(i16::try_from(before).ok()? - 1);
+    out.put_u16(if text.starts_with('-') { 0x4000 } else { 0 });
+    out.put_i16(fraction.len().try_into().ok()?);
+    let zeros = |count| std::iter::repeat_n(b'0', count);
+    let all = zeros(4 * before - whole.len()).chain(whole.bytes());
+    let mut all = all.chain(fraction.bytes()).chain(zeros(3));
+    for _ in 0..before + after {
+        let group = all.by_ref().take(4);
+        out.put_u16(group.fold(0, |sum, digit| sum * 10 + u16::from(digit - b'0')));
+    }
+    Some(())
 }
 
 /// PostgreSQL has microseconds; finer parts are cut off.
@@ -256,7 +314,7 @@ fn times(values: &ArrayRef, is_binary: bool, zone: TimeZone) -> Result<Write, Ar
             out.put_i32(days);
             out.put_i32(months);
         }
-        false => values::interval(out, months, days, us),
+        false => print::interval(out, months, days, us),
     };
     let microseconds = |unit, value: i64| match unit {
         TimeUnit::Second => value.checked_mul(1_000_000),
@@ -269,7 +327,7 @@ fn times(values: &ArrayRef, is_binary: bool, zone: TimeZone) -> Result<Write, Ar
             let us = microseconds(unit, value)?;
             match is_binary {
                 true => (us.checked_sub(i64::from(EPOCH_DAYS) * DAY_US)).map(|us| out.put_i64(us)),
-                false => values::timestamp(out, us, zoned.as_ref().map(|_| zone.offset_us(us))),
+                false => print::timestamp(out, us, zoned.as_ref().map(|_| zone.offset_us(us))),
             }
         }),
         DataType::Duration(unit) => primitive::<Int64Type>(values, move |out, value| {
@@ -339,7 +397,7 @@ fn array(
                 out.extend_from_slice(b"NULL");
             } else {
                 (elements.write)(at, out)?;
-                values::quote_element(out, start);
+                print::quote_element(out, start);
             }
         }
         out.push(b'}');

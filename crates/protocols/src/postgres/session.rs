@@ -1,5 +1,7 @@
 //! Runs the statements of a client that has logged in.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use futures::TryStreamExt as _;
 use pgwire::messages::extendedquery::PortalSuspended;
@@ -13,7 +15,9 @@ use watershed_service::{Description, Refusal, Service, Statement};
 
 use super::cancel::Cancel;
 use super::command::Command;
+use super::copy::Format;
 use super::failure::{self, Failure};
+use super::frontend::Formats;
 use super::login::Login;
 use super::portal::{Portal, Running, Store};
 use super::rows::Rows;
@@ -85,7 +89,7 @@ impl<'a> Session<'a> {
         self.wire.send(ReadyForQuery::new(status))
     }
 
-    fn service_with(&self, parameters: Option<Vec<Parameter>>) -> Service {
+    fn engine_session(&self, parameters: Option<Vec<Parameter>>) -> postgres::Session {
         let settings = self.transaction.settings();
         let values = settings.all().map(|(name, value)| (name, value.to_owned()));
         let variables = Variables {
@@ -94,11 +98,14 @@ impl<'a> Session<'a> {
             process_id: self.cancel.key[0],
             zone: settings.zone,
             settings: values.collect(),
+            began_at: self.transaction.began_at(),
+            assignments: Default::default(),
         };
-        self.service.for_postgres(postgres::Session {
+        postgres::Session {
             variables,
             parameters,
-        })
+            snapshot: self.transaction.snapshot(),
+        }
     }
 
     /// Plans a statement with NULL for parameters of these `types`, or in order to find them.
@@ -107,16 +114,23 @@ impl<'a> Session<'a> {
         sql: &str,
         types: Option<&[u32]>,
     ) -> Result<Description, Failure> {
-        let null = |&oid| Parameter { oid, text: None };
-        let service = self.service_with(types.map(|types| types.iter().map(null).collect()));
+        let null = |&oid| Parameter {
+            oid,
+            is_inferred: false,
+            text: None,
+        };
+        let session = self.engine_session(types.map(|types| types.iter().map(null).collect()));
+        let service = self.service.for_postgres(session);
         let planning = Box::pin(service.prepare(&self.login.caller, sql.to_owned()));
         let prepared = watched(self.wire, &mut self.cancel, planning).await?;
         Ok(prepared.describe().clone())
     }
 
-    /// Starts the query of a portal, if it has one and has not started. Returns its `RowDescription`.
-    pub(super) async fn start(&mut self, portal: &mut Portal) -> Result<Option<Bytes>, Failure> {
-        if let (Command::Query { sql, .. }, None) = (&portal.statement.command, &portal.description)
+    /// Starts the query of a portal, if it has one and has not started. Returns its `RowDescription`,
+    /// or the start of a `COPY`.
+    async fn start(&mut self, portal: &mut Portal) -> Result<Option<Bytes>, Failure> {
+        if let (Command::Query { sql, copy, .. }, None) =
+            (&portal.statement.command, &portal.description)
         {
             self.transaction.check()?;
             let (slot, settings) = (self.store.slot()?, self.transaction.settings());
@@ -126,17 +140,30 @@ impl<'a> Session<'a> {
                 ..Statement::default()
             };
             let encoder = Box::new(Rows {
-                formats: portal.formats.clone(),
+                formats: copy.as_ref().map_or_else(
+                    || portal.formats.clone(),
+                    |copy| Formats::all(copy.format == Format::Binary),
+                ),
+                copy: copy.clone(),
+                has_rows: false,
                 zone: settings.zone,
                 described: portal.statement.column_types.get().cloned(),
             });
-            let service = self.service_with(Some(std::mem::take(&mut portal.parameters)));
+            let session = self.engine_session(Some(std::mem::take(&mut portal.parameters)));
+            let assignments = Arc::clone(&session.variables.assignments);
+            let service = self.service.for_postgres(session);
             let starting = Box::pin(async {
                 let mut pieces =
                     (service.execute_encoded(&self.login.caller, statement, encoder)).await?;
                 Ok((pieces.try_next().await?, pieces))
             });
             let (description, pieces) = watched(self.wire, &mut self.cancel, starting).await?;
+            for (name, value, is_local) in std::mem::take(&mut *assignments.lock()) {
+                // Outside a transaction, a local value ends with its statement.
+                if !is_local || self.transaction.began_at().is_some() {
+                    self.transaction.set(&name, Some(&value), is_local)?;
+                }
+            }
             portal.description = description;
             portal.running = Some(Running {
                 pieces,
@@ -147,11 +174,22 @@ impl<'a> Session<'a> {
         Ok(portal.description.clone())
     }
 
+    /// Like [`Self::start`], for a statement whose rows are described before they are sent.
+    pub(super) async fn described(
+        &mut self,
+        portal: &mut Portal,
+    ) -> Result<Option<Bytes>, Failure> {
+        match portal.statement.command {
+            Command::Query { copy: None, .. } => self.start(portal).await,
+            _ => Ok(None),
+        }
+    }
+
     /// Runs a portal to its end, or until it has sent `rows_max` rows.
     pub(super) async fn execute(
         &mut self,
         portal: &mut Portal,
-        rows_max: usize,
+        mut rows_max: usize,
     ) -> Result<(), Failure> {
         self.login.caller.require(Access::Query)?;
         let command = &portal.statement.command;
@@ -161,15 +199,19 @@ impl<'a> Session<'a> {
         ) {
             self.transaction.check()?;
         }
-        let is_show = match command {
+        let (is_show, copy) = match command {
             Command::Empty => return self.wire.send(EmptyQueryResponse::new()),
-            Command::Query { is_show, .. } => *is_show,
+            Command::Query { is_show, copy, .. } => (*is_show, copy.clone()),
             _ => {
                 let tag = self.apply(command)?;
                 return self.wire.send(CommandComplete::new(tag.to_owned()));
             }
         };
-        self.start(portal).await?;
+        let start = self.start(portal).await?;
+        if copy.is_some() {
+            rows_max = usize::MAX;
+            self.wire.send_encoded(start.unwrap_or_default()).await?;
+        }
         let mut sent = 0;
         while let Some(running) = &mut portal.running {
             if sent == rows_max {
@@ -187,9 +229,13 @@ impl<'a> Session<'a> {
                 }
             }
         }
-        let tag = match is_show {
-            true => "SHOW".to_owned(),
-            false => format!("SELECT {sent}"),
+        let tag = match copy {
+            Some(copy) => {
+                self.wire.send_encoded(copy.end(sent > 0).into()).await?;
+                format!("COPY {sent}")
+            }
+            None if is_show => "SHOW".to_owned(),
+            None => format!("SELECT {sent}"),
         };
         self.wire.send(CommandComplete::new(tag))
     }
@@ -199,10 +245,7 @@ impl<'a> Session<'a> {
         let (transaction, store) = (&mut self.transaction, &mut self.store);
         Ok(match command {
             Command::Begin(level) => {
-                if let Some(level) = level {
-                    Settings::default().set("transaction_isolation", level)?;
-                }
-                transaction.begin();
+                transaction.begin(level.as_deref())?;
                 "BEGIN"
             }
             Command::End { commits } => {

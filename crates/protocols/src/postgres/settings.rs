@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use watershed_service::postgres::TimeZone;
+use watershed_pgtypes::TimeZone;
 
 use super::failure::{self, Failure};
 
@@ -23,8 +23,13 @@ enum Rule {
 
 use Rule::{Fixed, Free, OneOf, SearchPath, Timeout, Zone};
 
-/// Each statement sees the newest events.
-const ISOLATION: Rule = OneOf(&["read committed", "read uncommitted"]);
+/// Nothing is written, so the last two are the same.
+const ISOLATION: Rule = OneOf(&[
+    "read committed",
+    "read uncommitted",
+    "repeatable read",
+    "serializable",
+]);
 /// Statements that write are refused in either case.
 const READ_ONLY: Rule = Fixed(&["on", "off", "true", "false"]);
 const VERSION: &str = concat!("15.0 (Watershed ", env!("CARGO_PKG_VERSION"), ")");
@@ -53,7 +58,7 @@ const SETTINGS: [(&str, &str, Rule); 28] = [
     ("idle_in_transaction_session_timeout", "0", Fixed(&["0"])),
     ("jit", "off", Free),
     ("lc_collate", "C", Fixed(&[])),
-    ("lc_ctype", "C", Fixed(&[])),
+    ("lc_ctype", "C.UTF-8", Fixed(&[])),
     ("lock_timeout", "0", Free),
     ("max_identifier_length", "63", Fixed(&[])),
     ("max_index_keys", "32", Fixed(&[])),
@@ -90,6 +95,12 @@ impl Settings {
         (SETTINGS.iter()).map(move |(name, default, _)| (*name, value(*name, *default)))
     }
 
+    pub(super) fn get(&self, name: &str) -> &str {
+        self.all()
+            .find(|(known, _)| *known == name)
+            .map_or("", |(_, value)| value)
+    }
+
     pub(super) fn reported(&self) -> impl Iterator<Item = (&'static str, &str)> {
         self.all().take(REPORTED)
     }
@@ -122,7 +133,8 @@ impl Settings {
                 return Err(refused(&format!("use {}", values.join(" or "))));
             }
             Fixed(_) => return Ok(()),
-            Free | OneOf(_) => {}
+            Free => {}
+            OneOf(_) => kept.make_ascii_lowercase(),
             SearchPath => {
                 let mut schemas = value.split(',');
                 if !schemas.any(|schema| schema.trim().trim_matches('"') == "public") {

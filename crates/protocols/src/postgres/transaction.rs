@@ -1,12 +1,15 @@
-//! Transactions. Nothing is written, so they only decide which settings last, and whether an error
-//! blocks further statements.
+//! Transactions. Nothing is written, so they only decide which events and which time a statement
+//! sees, which settings last, and whether an error blocks further statements.
 
+use chrono::{DateTime, Utc};
 use pgwire::messages::response::TransactionStatus;
+use watershed_service::postgres::Snapshot;
 
 use super::failure::{self, Failure};
 use super::settings::Settings;
 
 const SAVEPOINTS_MAX: usize = 64;
+const ISOLATION: &str = "transaction_isolation";
 
 #[derive(Clone)]
 struct State {
@@ -22,6 +25,8 @@ pub(super) struct Transaction {
     /// The start of the transaction, which has no name, and its savepoints.
     marks: Vec<(String, State)>,
     is_failed: bool,
+    /// The time and the events of the open transaction.
+    start: Option<(DateTime<Utc>, Snapshot)>,
 }
 
 impl Transaction {
@@ -34,6 +39,7 @@ impl Transaction {
             initial,
             marks: Vec::new(),
             is_failed: false,
+            start: None,
         }
     }
 
@@ -85,10 +91,30 @@ impl Transaction {
         self.state = Self::new(self.initial.clone()).state;
     }
 
-    pub(super) fn begin(&mut self) {
+    pub(super) fn begin(&mut self, level: Option<&str>) -> Result<(), Failure> {
+        let level = level
+            .unwrap_or(self.settings().get("default_transaction_isolation"))
+            .to_owned();
+        Settings::default().set(ISOLATION, &level)?;
         if self.marks.is_empty() {
             self.marks.push((String::new(), self.state.clone()));
+            self.start = Some((Utc::now(), Snapshot::default()));
+            self.set(ISOLATION, Some(&level), true)?;
         }
+        Ok(())
+    }
+
+    pub(super) fn began_at(&self) -> Option<DateTime<Utc>> {
+        self.start.as_ref().map(|(at, _)| *at)
+    }
+
+    /// `None` if each statement sees the newest events.
+    pub(super) fn snapshot(&self) -> Option<Snapshot> {
+        let is_kept = !self.settings().get(ISOLATION).starts_with("read");
+        self.start
+            .as_ref()
+            .filter(|_| is_kept)
+            .map(|(_, snapshot)| snapshot.clone())
     }
 
     /// Ends the transaction. Returns whether it was committed.
@@ -98,7 +124,7 @@ impl Transaction {
             self.state = start;
         }
         self.state.current = self.state.lasting.clone();
-        self.is_failed = false;
+        (self.is_failed, self.start) = (false, None);
         commits
     }
 

@@ -30,7 +30,12 @@ pub(crate) fn expanded_nodes(plan: &LogicalPlan) -> Result<usize> {
     plan_size(plan, &mut Definitions::new())
 }
 
-fn limited(nodes: usize) -> Result<usize> {
+/// The same for an expression.
+pub(crate) fn nodes_of(expr: &Expr) -> Result<usize> {
+    size(expr, &Definitions::new())
+}
+
+pub(crate) fn limited(nodes: usize) -> Result<usize> {
     if nodes > NODES_MAX {
         return plan_err!(
             "too complex: more than {NODES_MAX} terms after nested expressions and subqueries are expanded"

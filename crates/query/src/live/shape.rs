@@ -16,7 +16,7 @@ use crate::sql::syntax;
 /// # Errors
 /// [`QueryError::InvalidSql`] that names the clause.
 pub(super) fn check(sql: &str) -> Result<Parsed, QueryError> {
-    let mut parsed = Vec::from(syntax::statements(sql)?);
+    let mut parsed = Vec::from(syntax::statements(sql, false)?);
     let only = match (parsed.len(), parsed.first()) {
         (1, Some(Parsed::Statement(statement))) => statement,
         (0, _) => return Err(refused("an empty statement")),

@@ -19,10 +19,10 @@ use datafusion_pg_catalog::pg_catalog::context::EmptyContextProvider;
 use datafusion_pg_catalog::pg_catalog::{
     ArrowTable, PG_CATALOG_TABLES, PgCatalogSchemaProvider, PgCatalogStaticTables,
 };
+use watershed_pgtypes::type_oid;
 use watershed_schema::arrow::data_type;
 use watershed_schema::{Column, Kind};
 
-use super::types::type_oid;
 use super::variables::Variables;
 use crate::scan::events::full_schema;
 

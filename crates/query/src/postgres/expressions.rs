@@ -1,25 +1,17 @@
-//! Translates the functions, casts and operators that only PostgreSQL has.
+//! Translates the functions and casts that describe the server and the session.
 //!
 //! An expression that is not recognised stays as it is, so the planner reports it.
 
 use datafusion::sql::sqlparser::ast::{
-    ArrayElemTypeDef, BinaryOperator, DataType, Expr, Function, FunctionArguments, Ident,
-    ObjectName, TimezoneInfo, Value,
+    BinaryOperator, DataType, Expr, Function, FunctionArguments,
 };
 
+use super::catalog;
 use super::tree::{self, constant_text, take, template};
 use super::variables::Variables;
-use super::{array_literal, catalog, to_char};
 use crate::QueryError;
 use crate::error::within;
 
-/// The patterns of texts that a cast reads.
-const ISO_PATTERNS: [&str; 4] = [
-    "YYYY-MM-DD",
-    "YYYY-MM-DD HH24:MI:SS",
-    "YYYY-MM-DD HH24:MI:SS.MS",
-    "YYYY-MM-DD HH24:MI:SS.US",
-];
 /// The limit for what a translation adds, and the shares of it for a value and for a subquery.
 const ADDED_BYTES_MAX: usize = 8 << 20;
 const VALUE_BYTES: usize = 64;
@@ -31,11 +23,9 @@ fn definition(function: &str) -> Option<&'static str> {
     Some(match function {
         "current_schema" => "'public'",
         "current_schemas" => "CASE WHEN $1 THEN ['pg_catalog', 'public'] ELSE ['public'] END",
-        "current_date" => "CAST(now() AS DATE)",
-        "current_time" | "localtime" => "CAST(now() AS TIME)",
-        "localtimestamp" => "CAST(now() AS TIMESTAMP)",
         "statement_timestamp" | "clock_timestamp" => "now()",
-        "array_upper" => "CAST(array_length($1, $2) AS BIGINT)",
+        "array_upper" => "array_length($1, $2)",
+        "pg_advisory_unlock_all" => "''",
         "array_lower" => "CASE WHEN array_length($1, $2) > 0 THEN 1 END",
         "pg_encoding_to_char" => "CASE $1 WHEN 6 THEN 'UTF8' END",
         "pg_is_in_recovery" | "pg_is_other_temp_schema" => "false",
@@ -43,16 +33,28 @@ fn definition(function: &str) -> Option<&'static str> {
         "has_table_privilege" | "has_any_column_privilege" | "has_column_privilege" => "true",
         "has_schema_privilege" | "has_database_privilege" => "true",
         "pg_table_is_visible" | "pg_type_is_visible" | "pg_function_is_visible" => "true",
+        "pg_stat_get_numscans" => "CAST(0 AS BIGINT)",
         "pg_table_size" | "pg_relation_size" | "pg_total_relation_size" | "pg_database_size" => {
             "CAST(NULL AS BIGINT)"
         }
         "pg_get_expr" | "pg_get_constraintdef" | "pg_get_indexdef" | "pg_get_partkeydef" => NO_TEXT,
         "pg_get_viewdef" | "pg_get_serial_sequence" | "pg_tablespace_location" => NO_TEXT,
-        "obj_description" | "shobj_description" => NO_TEXT,
+        "obj_description" | "shobj_description" | "pg_get_ruledef" => NO_TEXT,
         "col_description" => {
             "(SELECT max(description) FROM pg_description WHERE objoid = $1 AND objsubid = $2)"
         }
         "pg_size_pretty" => "CAST($1 AS TEXT) || ' bytes'",
+        _ => return None,
+    })
+}
+
+/// The functions of the start of the transaction.
+fn of_start(function: &str) -> Option<&'static str> {
+    Some(match function {
+        "now" | "current_timestamp" | "transaction_timestamp" => "$1",
+        "current_date" => "CAST($1 AS DATE)",
+        "current_time" | "localtime" => "CAST($1 AS TIME)",
+        "localtimestamp" => "CAST($1 AS TIMESTAMP)",
         _ => return None,
     })
 }
@@ -95,26 +97,7 @@ pub(super) fn translate(
         },
         Expr::Cast {
             expr, data_type, ..
-        } => cast(expr, data_type)?,
-        Expr::TypedString(typed) => {
-            let mut text = Expr::Value(typed.value.clone());
-            drop_offset(&mut text, &typed.data_type);
-            if let Expr::Value(value) = text {
-                typed.value = value;
-            }
-            None
-        }
-        Expr::Interval(interval) if interval.leading_field.is_none() => {
-            spell_out_clock(&mut interval.value);
-            None
-        }
-        Expr::AtTimeZone {
-            timestamp,
-            time_zone,
-        } => Some(template(
-            "timezone($1, $2)",
-            [take(time_zone), take(timestamp)],
-        )),
+        } => cast(expr, data_type),
         // Texts are compared by their bytes, which is what these collations do here.
         Expr::Collate { expr, collation } => {
             let name = tree::parts(collation).pop().unwrap_or_default();
@@ -124,17 +107,6 @@ pub(super) fn translate(
             unqualify_operator(op);
             None
         }
-        Expr::AnyOp {
-            left,
-            compare_op: BinaryOperator::Eq,
-            right,
-            ..
-        } => in_list(left, right, false)?,
-        Expr::AllOp {
-            left,
-            compare_op: BinaryOperator::NotEq,
-            right,
-        } => in_list(left, right, true)?,
         Expr::Like {
             pattern,
             escape_char,
@@ -183,22 +155,28 @@ fn function(call: &mut Function, variables: &Variables) -> Result<Option<Expr>, 
             None => return Err(QueryError::sql(format!("no setting {name:.100}"))),
         },
         "pg_backend_pid" => oid(Some(variables.process_id)),
-        "to_timestamp" if text(1).is_some_and(|pattern| ISO_PATTERNS.contains(&&*pattern)) => {
-            template(
-                "CAST($1 AS TIMESTAMPTZ(6))",
-                arguments.into_iter().map(take),
-            )
+        "set_config" if let (Some(name), [_, value, is_local]) = (text(0), &arguments[..]) => {
+            let Some(is_local) =
+                tree::constant_boolean(is_local).filter(|_| constant_text(value).is_some())
+            else {
+                // A statement that is only described has no values yet.
+                let sql = "CAST(CAST('set_config needs constants' || CAST($2 AS TEXT) || CAST($3 AS BOOLEAN) AS INT) AS TEXT)";
+                return Ok(Some(template(sql, arguments.into_iter().map(take))));
+            };
+            variables
+                .assignments
+                .lock()
+                .push((name, text(1).unwrap_or_default(), is_local));
+            tree::text(text(1).unwrap_or_default())
         }
-        "to_date" if text(1).is_some_and(|pattern| pattern == ISO_PATTERNS[0]) => {
-            template("CAST($1 AS DATE)", arguments.into_iter().map(take))
+        _ if let Some(sql) = of_start(&name).filter(|_| arguments.is_empty()) => {
+            let start = variables
+                .began_at
+                .map(|at| tree::cast(tree::text(at.to_rfc3339()), "timestamptz"));
+            template(sql, [start.unwrap_or_else(|| tree::call("now", []))])
         }
         "to_regtype" if let Some(name) = text(0) => oid(catalog::type_named(&name)),
         "to_regclass" if let Some(name) = text(0) => oid(catalog::table_named(&name)),
-        // Patterns with `%` keep the meaning that they have over HTTP.
-        "to_char" if text(1).is_some_and(|pattern| !pattern.contains('%')) => {
-            call.name = ObjectName::from(vec![Ident::new(to_char::NAME)]);
-            return Ok(None);
-        }
         _ if let Some(sql) = definition(&name) => template(sql, arguments.into_iter().map(take)),
         _ => return Ok(None),
     }))
@@ -209,76 +187,31 @@ fn oid(found: Option<i32>) -> Expr {
     template("CAST($1 AS INT)", number)
 }
 
-fn cast(value: &mut Expr, target: &mut DataType) -> Result<Option<Expr>, QueryError> {
+/// The casts to the types whose values are the names of objects.
+fn cast(value: &mut Expr, target: &DataType) -> Option<Expr> {
     let name = match target {
-        DataType::Custom(name, _) => tree::parts(name).pop().unwrap_or_default(),
+        DataType::Custom(name, _) => tree::parts(name).pop()?,
         DataType::Regclass => "regclass".to_owned(),
-        DataType::JSON | DataType::JSONB | DataType::Uuid => "text".to_owned(),
-        DataType::Array(ArrayElemTypeDef::SquareBracket(..)) => {
-            if let Some(text) = constant_text(value) {
-                *value = tree::array(elements(&text)?);
-            }
-            return Ok(None);
-        }
-        DataType::Interval { .. } => {
-            spell_out_clock(value);
-            return Ok(None);
-        }
-        _ => {
-            drop_offset(value, target);
-            return Ok(None);
-        }
+        _ => return None,
     };
     let constant = constant_text(value).filter(|text| text.parse::<u32>().is_err());
     let sql = match (&*name, constant) {
-        ("regclass", Some(name)) => return Ok(Some(oid(catalog::table_named(&name)))),
-        ("regtype", Some(name)) => return Ok(Some(oid(catalog::type_named(&name)))),
-        ("regnamespace", Some(name)) => return Ok(Some(oid(catalog::schema_named(&name)))),
+        ("regclass", Some(name)) => return Some(oid(catalog::table_named(&name))),
+        ("regtype", Some(name)) => return Some(oid(catalog::type_named(&name))),
+        ("regnamespace", Some(name)) => return Some(oid(catalog::schema_named(&name))),
         // The catalogs have the names of functions in place of their ids.
         ("regproc", Some(name)) => {
-            return Ok(Some(tree::text(name.trim_start_matches("pg_catalog."))));
+            return Some(tree::text(name.trim_start_matches("pg_catalog.")));
         }
         // A parameter here is a name.
         ("regclass" | "regtype" | "regnamespace", None) if tree::placeholder(value).is_some() => {
             "CAST(CAST($1 AS TEXT) AS INT)"
         }
         ("regtype", None) => "format_type(CAST($1 AS INT), -1)",
-        ("oid" | "regclass" | "regnamespace" | "int4", _) => "CAST($1 AS INT)",
-        ("text" | "varchar" | "bpchar" | "char" | "name", _) => "CAST($1 AS TEXT)",
-        ("int2", _) => "CAST($1 AS SMALLINT)",
-        ("int8", _) => "CAST($1 AS BIGINT)",
-        ("bool", _) => "CAST($1 AS BOOLEAN)",
-        _ => return Ok(None),
+        ("regclass" | "regnamespace", _) => "CAST($1 AS INT)",
+        _ => return None,
     };
-    Ok(Some(template(sql, [take(value)])))
-}
-
-/// PostgreSQL ignores the offset in a text that becomes a date or a local time; Arrow would apply it.
-fn drop_offset(value: &mut Expr, target: &DataType) {
-    const DATE_BYTES: usize = "2000-01-01".len();
-    if matches!(
-        target,
-        DataType::Date | DataType::Timestamp(_, TimezoneInfo::None | TimezoneInfo::WithoutTimeZone)
-    ) && let Expr::Value(literal) = value
-        && let Value::SingleQuotedString(text) = &mut literal.value
-        && let Some(at) = text.rfind(['+', '-']).filter(|at| *at >= DATE_BYTES)
-    {
-        text.truncate(text[..at].trim_end().len());
-    }
-}
-
-/// Arrow does not read the end of an interval such as `2 days -01:30:00`.
-fn spell_out_clock(value: &mut Expr) {
-    if let Some(text) = constant_text(value).filter(|text| text.contains(':')) {
-        let (start, clock) = text.rsplit_once(' ').unwrap_or(("", &text));
-        let (sign, clock) = clock.split_at(usize::from(clock.starts_with(['+', '-'])));
-        let sign = sign.trim_start_matches('+');
-        let parts = clock.splitn(3, ':').zip(["hours", "minutes", "seconds"]);
-        let parts: Vec<_> = parts
-            .map(|(count, unit)| format!("{sign}{count} {unit}"))
-            .collect();
-        *value = tree::text(format!("{start} {}", parts.join(" ")).trim());
-    }
+    Some(template(sql, [take(value)]))
 }
 
 fn unqualify_operator(operator: &mut BinaryOperator) {
@@ -290,30 +223,6 @@ fn unqualify_operator(operator: &mut BinaryOperator) {
             _ => return,
         };
     }
-}
-
-fn elements(text: &str) -> Result<Vec<Expr>, QueryError> {
-    let elements = array_literal::parse(text)?.into_iter();
-    Ok(elements
-        .map(|element| element.map_or_else(tree::null, tree::text))
-        .collect())
-}
-
-/// `= ANY` and `<> ALL` of a written array become `IN`, by which scans are pruned.
-fn in_list(value: &mut Expr, array: &mut Expr, negated: bool) -> Result<Option<Expr>, QueryError> {
-    let list = match array {
-        Expr::Array(array) => std::mem::take(&mut array.elem),
-        _ if let Some(text) = constant_text(array) => elements(&text)?,
-        _ => return Ok(None),
-    };
-    Ok(Some(match list.is_empty() {
-        true => tree::boolean(negated),
-        false => Expr::InList {
-            expr: Box::new(take(value)),
-            list,
-            negated,
-        },
-    }))
 }
 
 /// A pattern of `LIKE` with the only escape character that DataFusion knows.

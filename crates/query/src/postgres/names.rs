@@ -4,17 +4,95 @@
 //! the first NUL.
 
 use std::collections::HashSet;
+use std::convert::Infallible;
+use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     AccessExpr, Distinct, Expr, Ident, OrderByKind, Query, Select, SelectItem, SetExpr, Statement,
+    VisitMut as _, VisitorMut,
 };
 
 use super::tree;
 
-pub(super) fn assign(statement: &mut Statement) {
-    if let Statement::Query(query) = statement {
-        in_body(&mut query.body, true);
+/// `is_result` is false below `EXPLAIN`.
+pub(super) fn assign(statement: &mut Statement, is_result: bool) {
+    let ControlFlow::<Infallible>::Continue(()) = statement.visit(&mut Namer { is_result });
+}
+
+struct Namer {
+    /// Whether the next query is the one whose columns are sent.
+    is_result: bool,
+}
+
+impl VisitorMut for Namer {
+    type Break = Infallible;
+
+    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<Infallible> {
+        match std::mem::take(&mut self.is_result) {
+            true => in_body(&mut query.body, true),
+            false => in_subquery(&mut query.body),
+        }
         order_by_names(query);
+        order_by_derived_names(query);
+        ControlFlow::Continue(())
+    }
+}
+
+/// Names the calls of functions. Other names would hide the columns that they are derived from.
+fn in_subquery(body: &mut SetExpr) {
+    let select = match body {
+        SetExpr::Select(select) => select,
+        SetExpr::SetOperation { left, right, .. } => {
+            return [left, right].into_iter().for_each(|side| in_subquery(side));
+        }
+        _ => return,
+    };
+    let names = Vec::from_iter(select.projection.iter().map(of_item));
+    for (position, (item, name)) in select.projection.iter_mut().zip(&names).enumerate() {
+        if let (SelectItem::UnnamedExpr(expr), Some(name)) = (&mut *item, name)
+            && !matches!(expr, Expr::Identifier(_) | Expr::CompoundIdentifier(_))
+        {
+            let is_unique = names
+                .iter()
+                .filter(|other| other.as_ref().is_none_or(|other| other == name))
+                .count()
+                == 1;
+            let alias = match is_unique
+                && (names.len() == 1 || !matches!(expr, Expr::Cast { .. } | Expr::Nested(_)))
+            {
+                true => Ident::with_quote('"', name),
+                false => unique(name, position),
+            };
+            *item = SelectItem::ExprWithAlias {
+                expr: tree::take(expr),
+                alias,
+            };
+        }
+    }
+}
+
+/// In `ORDER BY`, the name of a result column counts before that of an input.
+fn order_by_derived_names(query: &mut Query) {
+    let (Some(select), Some(OrderByKind::Expressions(keys))) = (
+        query.body.as_select(),
+        query.order_by.as_mut().map(|order| &mut order.kind),
+    ) else {
+        return;
+    };
+    for key in keys {
+        let Expr::Identifier(name) = &mut key.expr else {
+            continue;
+        };
+        let start = tree::folded(name) + "\0";
+        let derived = select.projection.iter().find_map(|item| match item {
+            SelectItem::ExprWithAlias { alias, .. } if alias.value.starts_with(&start) => {
+                Some(alias)
+            }
+            _ => None,
+        });
+        if let Some(alias) = derived {
+            name.clone_from(alias);
+        }
     }
 }
 
@@ -84,6 +162,25 @@ fn is_column(expr: &Expr) -> bool {
                 .iter()
                 .all(|part| column(part).is_none())
         }
+        _ => false,
+    }
+}
+
+/// Whether it is a path into JSON in one of our own notations.
+pub(super) fn is_path(expr: &Expr) -> bool {
+    match expr {
+        Expr::Nested(inner) => is_path(inner),
+        Expr::CompoundIdentifier(parts) => {
+            !is_column(expr) || ["person", "group"].contains(&&*tree::folded(&parts[0]))
+        }
+        Expr::CompoundFieldAccess { root, .. } => {
+            is_path(root)
+                || matches!(&**root, Expr::Identifier(name) if watershed_schema::Column::from_name(&tree::folded(name)).is_some())
+        }
+        Expr::Function(call) => matches!(
+            &*tree::parts(&call.name).join("."),
+            "json_get" | "json_extract"
+        ),
         _ => false,
     }
 }

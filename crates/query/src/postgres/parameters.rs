@@ -3,12 +3,11 @@
 use std::ops::ControlFlow;
 
 use arrow::datatypes::{DataType, Field};
-use datafusion::common::DFSchema;
-use datafusion::logical_expr::{Expr as Planned, ExprSchemable as _};
-use datafusion::sql::sqlparser::ast::{Expr, Statement, visit_expressions_mut};
+use datafusion::logical_expr::Expr as Planned;
+use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr, Statement, VisitMut as _, VisitorMut};
+use watershed_pgtypes::Type;
 
-use super::types::{INTEGER, TYPES, element_oid};
-use super::{array_literal, tree};
+use super::{names, tree};
 use crate::QueryError;
 use crate::error::within;
 
@@ -21,73 +20,95 @@ const VALUE_BYTES: usize = 64;
 pub struct Parameter {
     /// Its type. One that is not known counts as text.
     pub oid: u32,
+    /// Whether the client has left the type open.
+    pub is_inferred: bool,
     /// Its text form; `None` for NULL.
     pub text: Option<String>,
 }
 
 pub(super) fn insert(statement: &mut Statement, values: &[Parameter]) -> Result<(), QueryError> {
-    let mut bytes = 0;
-    let mut insert = |expr: &mut Expr| {
-        let Some(value) = tree::placeholder(expr).and_then(|index| values.get(index)) else {
-            return Ok(());
-        };
-        let text = value.text.as_deref();
-        *expr = match (element_oid(value.oid), text) {
-            (None, _) => constant(value.oid, text),
-            (Some(oid), None) => tree::array(vec![constant(oid, None)]),
-            (Some(oid), Some(text)) => {
-                let elements = array_literal::parse(text)?;
-                bytes += VALUE_BYTES * elements.len();
-                let elements = elements.iter().map(|text| constant(oid, text.as_deref()));
-                tree::array(elements.collect())
-            }
-        };
-        if text.is_none() && matches!(expr, Expr::Array(_)) {
-            *expr = tree::template("CASE WHEN false THEN $1 END", [tree::take(expr)]);
-        }
-        bytes += VALUE_BYTES + text.map_or(0, str::len);
-        let what = "bytes of parameters, counting each use";
-        within(bytes, BOUND_BYTES_MAX, what)
-    };
-    let visited = visit_expressions_mut(statement, |expr| {
-        insert(expr).map_or_else(ControlFlow::Break, ControlFlow::Continue)
-    });
+    let visited = statement.visit(&mut Binder { values, bytes: 0 });
     visited.break_value().map_or(Ok(()), Err)
 }
 
-/// Gives a parameter the type that its place implies, where DataFusion does not.
-pub(super) fn infer(expr: &mut Planned, schema: &DFSchema, is_limit: bool) {
-    let (place, kind) = match expr {
-        Planned::Cast(cast) => (&mut *cast.expr, cast.field.data_type().clone()),
-        Planned::ScalarFunction(call) if call.name() == "array_has" => match &mut call.args[..] {
-            [list, element] => match element.get_type(schema) {
-                Ok(kind) => (list, DataType::new_list(kind, true)),
-                Err(_) => return,
-            },
-            _ => return,
-        },
-        _ if is_limit => (expr, DataType::Int64),
-        _ => return,
-    };
-    if let Planned::Placeholder(place) = place {
-        (place.field).get_or_insert_with(|| Field::new("", kind, true).into());
+struct Binder<'a> {
+    values: &'a [Parameter],
+    bytes: usize,
+}
+
+impl Binder<'_> {
+    /// A path has no type, so a value without one that spells a number is ordered as that, as it is over HTTP.
+    fn beside_path(&self, path: &Expr, other: &mut Expr) {
+        if let Some(Parameter {
+            is_inferred: true,
+            text: Some(text),
+            ..
+        }) = tree::placeholder(other).and_then(|at| self.values.get(at))
+            && names::is_path(path)
+            && text.len() < VALUE_BYTES
+            && serde_json::from_str::<serde_json::Number>(text).is_ok()
+        {
+            let kind = if text.parse::<i64>().is_ok() {
+                "int8"
+            } else {
+                "float8"
+            };
+            *other = tree::cast(tree::text(text), kind);
+        }
     }
 }
 
-fn constant(oid: u32, text: Option<&str>) -> Expr {
-    let known = TYPES.iter().find(|(known, ..)| *known == oid);
-    let sql = known.map_or("$1", |(.., sql)| sql);
-    match text {
-        // `LIMIT` and several functions need a literal.
-        Some(text)
-            if sql == INTEGER
-                && let Ok(whole) = text.trim().parse() =>
-        {
-            Expr::Nested(Box::new(tree::number(whole)))
+impl VisitorMut for Binder<'_> {
+    type Break = QueryError;
+
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<QueryError> {
+        use BinaryOperator::{Gt, GtEq, Lt, LtEq};
+        match expr {
+            Expr::BinaryOp {
+                left,
+                op: Lt | LtEq | Gt | GtEq,
+                right,
+            } => {
+                self.beside_path(left, right);
+                self.beside_path(right, left);
+            }
+            Expr::Between {
+                expr, low, high, ..
+            } => [low, high]
+                .into_iter()
+                .for_each(|end| self.beside_path(expr, end)),
+            _ => {}
         }
-        Some(text) if sql == "$1" => tree::text(text),
-        Some(text) => tree::template(sql, [tree::text(text)]),
-        None if sql == "$1" => tree::template("CAST(NULL AS TEXT)", []),
-        None => tree::template(sql, []),
+        let Some(value) = tree::placeholder(expr).and_then(|index| self.values.get(index)) else {
+            return ControlFlow::Continue(());
+        };
+        let (text, kind) = (
+            value.text.as_deref(),
+            Type::with_oid(value.oid).unwrap_or(Type::Text),
+        );
+        let elements = text
+            .filter(|_| matches!(kind, Type::Array(_)))
+            .map_or(0, |text| text.matches(',').count());
+        self.bytes += VALUE_BYTES * (1 + elements) + text.map_or(0, str::len);
+        if let Err(error) = within(
+            self.bytes,
+            BOUND_BYTES_MAX,
+            "bytes of parameters, counting each use",
+        ) {
+            return ControlFlow::Break(error);
+        }
+        *expr = match (kind, text) {
+            (Type::Text, Some(text)) => tree::text(text),
+            (Type::Text, None) => tree::cast(tree::null(), "unknown"),
+            _ => tree::cast(text.map_or_else(tree::null, tree::text), &kind.name()),
+        };
+        ControlFlow::Continue(())
+    }
+}
+
+/// Gives a parameter of `LIMIT` its type.
+pub(super) fn infer_count(expr: &mut Planned) {
+    if let Planned::Placeholder(place) = expr {
+        (place.field).get_or_insert_with(|| Field::new("", DataType::Int64, true).into());
     }
 }

@@ -4,13 +4,15 @@
 //! Those catalogs are empty here, so a `SELECT` that needs a row of one is replaced by its columns.
 
 use std::collections::HashSet;
+use std::convert::Infallible;
 use std::ops::ControlFlow;
 
 use datafusion::execution::SessionState;
 use datafusion::sql::sqlparser::ast::{
-    Expr, FunctionArguments, GroupByExpr, Ident, JoinOperator, ObjectName, Query, Select,
-    SelectItem, SetExpr, Statement, TableAlias, TableAliasColumnDef, TableFactor, TableWithJoins,
-    Visit, VisitMut, Visitor, VisitorMut, visit_relations,
+    BinaryOperator, Expr, FunctionArguments, GroupByExpr, Ident, JoinOperator, LimitClause,
+    ObjectName, Query, Select, SelectItem, SetExpr, Statement, TableAlias, TableAliasColumnDef,
+    TableFactor, TableWithJoins, Visit, VisitMut, Visitor, VisitorMut, visit_expressions_mut,
+    visit_relations,
 };
 
 use super::variables::Variables;
@@ -19,6 +21,12 @@ use crate::QueryError;
 
 /// Grafana's way to list the schemas of `search_path`.
 const SEARCH_PATH: &str = "CASE WHEN TRIM(s[i]) = '\"$user\"' THEN user ELSE TRIM(s[i]) END";
+
+const NO_LIMIT: LimitClause = LimitClause::LimitOffset {
+    limit: None,
+    offset: None,
+    limit_by: Vec::new(),
+};
 
 pub(super) fn translate(
     statement: &mut Statement,
@@ -32,11 +40,13 @@ pub(super) fn translate(
             false => ControlFlow::Continue(()),
         }
     });
+    let reads_catalog = found.is_break();
     let mut translator = Translator {
         variables,
         state,
         own_names: HashSet::new(),
-        reads_catalog: found.is_break(),
+        reads_catalog,
+        reads_type_functions: reads_catalog && compare_functions_by_name(statement),
         added_bytes: 0,
     };
     let visited = VisitMut::visit(statement, &mut translator);
@@ -49,6 +59,7 @@ struct Translator<'a> {
     /// The names of `WITH` queries.
     own_names: HashSet<String>,
     reads_catalog: bool,
+    reads_type_functions: bool,
     added_bytes: usize,
 }
 
@@ -58,8 +69,21 @@ impl VisitorMut for Translator<'_> {
     type Break = QueryError;
 
     fn pre_visit_query(&mut self, query: &mut Query) -> Flow {
-        let named = query.with.iter().flat_map(|with| &with.cte_tables);
-        (self.own_names).extend(named.map(|table| tree::folded(&table.alias.name)));
+        let is_recursive = query.with.as_ref().is_some_and(|with| with.recursive);
+        for table in query.with.iter_mut().flat_map(|with| &mut with.cte_tables) {
+            self.own_names.insert(tree::folded(&table.alias.name));
+            if is_recursive {
+                name_first_branch(&mut table.query.body, &table.alias.columns);
+            }
+        }
+        if let Some(fetch) = query
+            .fetch
+            .take_if(|fetch| !fetch.with_ties && !fetch.percent)
+            && let LimitClause::LimitOffset { limit, .. } =
+                query.limit_clause.get_or_insert(NO_LIMIT)
+        {
+            *limit = Some(fetch.quantity.unwrap_or_else(|| tree::number(1)));
+        }
         Flow::Continue(())
     }
 
@@ -76,7 +100,10 @@ impl VisitorMut for Translator<'_> {
             name.0.remove(0);
         }
         let (path, last) = (parts.join("."), parts.pop().unwrap_or_default());
-        let path = path.trim_start_matches("pg_catalog.");
+        let path = match path.trim_start_matches("pg_catalog.") {
+            "pg_proc" if self.reads_type_functions => "_type_functions",
+            path => path,
+        };
         if let Some(call) = args
             && path == "generate_series"
         {
@@ -91,6 +118,22 @@ impl VisitorMut for Translator<'_> {
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> Flow {
         match expr {
+            Expr::Case { conditions, .. } if self.reads_catalog => {
+                // There are no domains and no composite types.
+                for when in conditions {
+                    if let Expr::BinaryOp {
+                        left,
+                        op: BinaryOperator::Eq,
+                        right,
+                    } = &when.condition
+                        && column(left).is_some_and(|name| name == "typtype")
+                        && tree::constant_text(right).is_some_and(|kind| kind == "d" || kind == "c")
+                        && matches!(when.result, Expr::Subquery(_))
+                    {
+                        when.result = tree::null();
+                    }
+                }
+            }
             Expr::CompoundIdentifier(parts) if parts.len() > 2 => {
                 if matches!(
                     &*tree::folded(&parts[0]),
@@ -275,9 +318,69 @@ impl Visitor for AggregateSearch<'_> {
     }
 }
 
+/// The last part of the name of a column.
+fn column(expr: &Expr) -> Option<String> {
+    match expr {
+        Expr::Identifier(name) => Some(tree::folded(name)),
+        Expr::CompoundIdentifier(parts) => parts.last().map(tree::folded),
+        _ => None,
+    }
+}
+
+/// `pg_type` has the names of functions in place of their ids. Returns whether one is joined with `pg_proc`.
+fn compare_functions_by_name(statement: &mut Statement) -> bool {
+    let mut is_joined = false;
+    let is_function = |expr: &Expr| {
+        column(expr).is_some_and(|name| {
+            ["typinput", "typoutput", "typreceive", "typsend"].contains(&&*name)
+        })
+    };
+    let ControlFlow::<Infallible>::Continue(()) = visit_expressions_mut(statement, |expr| {
+        if let Expr::BinaryOp { left, right, .. } = expr
+            && (is_function(left) || is_function(right))
+        {
+            match if is_function(left) {
+                &mut **right
+            } else {
+                &mut **left
+            } {
+                Expr::CompoundIdentifier(parts)
+                    if parts.last().is_some_and(|last| tree::folded(last) == "oid") =>
+                {
+                    parts.pop();
+                    parts.push(Ident::new("proname"));
+                    is_joined = true;
+                }
+                none if *none == tree::number(0) => *none = tree::text("-"),
+                _ => {}
+            }
+        }
+        ControlFlow::Continue(())
+    });
+    is_joined
+}
+
+/// In a recursive query, DataFusion takes the names of the columns from the first branch alone.
+fn name_first_branch(body: &mut SetExpr, columns: &[TableAliasColumnDef]) {
+    if let SetExpr::SetOperation { left, .. } = body
+        && let SetExpr::Select(select) = &mut **left
+        && select.projection.len() == columns.len()
+        && !is_grouped(select)
+    {
+        for (item, column) in select.projection.iter_mut().zip(columns) {
+            if let SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } = item {
+                *item = SelectItem::ExprWithAlias {
+                    expr: tree::take(expr),
+                    alias: column.name.clone(),
+                };
+            }
+        }
+    }
+}
+
 fn lists_search_path(query: &Query) -> bool {
     query.body.as_select().is_some_and(|select| {
-        matches!(&select.projection[..], [SelectItem::UnnamedExpr(case @ Expr::Case { .. })]
+        matches!(&select.projection[..], [SelectItem::ExprWithAlias { expr: case @ Expr::Case { .. }, .. }]
             if case.to_string() == SEARCH_PATH)
     })
 }

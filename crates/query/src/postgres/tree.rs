@@ -4,8 +4,9 @@ use std::convert::Infallible;
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    Array, BinaryOperator, DataType, Expr, FunctionArg, FunctionArgExpr, Ident, ObjectName, Query,
-    Value, VisitMut, visit_expressions_mut,
+    BinaryOperator, CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr,
+    FunctionArgumentList, FunctionArguments, Ident, ObjectName, Query, Value, VisitMut,
+    visit_expressions_mut,
 };
 use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
@@ -74,8 +75,49 @@ pub(super) fn boolean(value: bool) -> Expr {
     Expr::value(Value::Boolean(value))
 }
 
-pub(super) fn array(elem: Vec<Expr>) -> Expr {
-    Expr::Array(Array { elem, named: true })
+/// A cast to a type by its name in `watershed-pgtypes`.
+pub(super) fn cast(value: Expr, name: &str) -> Expr {
+    Expr::Cast {
+        kind: CastKind::Cast,
+        expr: Box::new(value),
+        data_type: DataType::Custom(ObjectName::from(vec![Ident::new(name)]), Vec::new()),
+        array: false,
+        format: None,
+    }
+}
+
+pub(super) fn call(name: &str, arguments: impl IntoIterator<Item = Expr>) -> Expr {
+    let args = arguments
+        .into_iter()
+        .map(|one| FunctionArg::Unnamed(FunctionArgExpr::Expr(one)));
+    Expr::Function(Function {
+        name: ObjectName::from(vec![Ident::new(name)]),
+        uses_odbc_syntax: false,
+        parameters: FunctionArguments::None,
+        args: FunctionArguments::List(FunctionArgumentList {
+            duplicate_treatment: None,
+            args: args.collect(),
+            clauses: Vec::new(),
+        }),
+        filter: None,
+        null_treatment: None,
+        over: None,
+        within_group: Vec::new(),
+    })
+}
+
+/// The arguments of a call that has nothing else.
+pub(super) fn take_arguments(call: &mut Function) -> Option<Vec<Expr>> {
+    let FunctionArguments::List(list) = &mut call.args else {
+        return None;
+    };
+    let is_plain = call.over.is_none()
+        && call.filter.is_none()
+        && call.within_group.is_empty()
+        && list.clauses.is_empty()
+        && list.duplicate_treatment.is_none();
+    let (count, plain) = (list.args.len(), arguments(&mut list.args));
+    (is_plain && plain.len() == count).then(|| plain.into_iter().map(take).collect())
 }
 
 /// The value of an expression that consists of constant texts.
@@ -85,6 +127,7 @@ pub(super) fn constant_text(expr: &Expr) -> Option<String> {
             Value::SingleQuotedString(text) | Value::EscapedStringLiteral(text) => {
                 Some(text.clone())
             }
+            Value::DollarQuotedString(text) => Some(text.value.clone()),
             _ => None,
         },
         Expr::Nested(inner)
@@ -99,6 +142,15 @@ pub(super) fn constant_text(expr: &Expr) -> Option<String> {
             right,
         } => Some(constant_text(left)? + &constant_text(right)?),
         _ => None,
+    }
+}
+
+/// The value of `true`, `false` or a parameter of that type.
+pub(super) fn constant_boolean(expr: &Expr) -> Option<bool> {
+    match expr {
+        Expr::Value(literal) if let Value::Boolean(value) = literal.value => Some(value),
+        Expr::Cast { expr, .. } => constant_boolean(expr),
+        other => constant_text(other).map(|text| text.starts_with(['t', 'T', '1'])),
     }
 }
 

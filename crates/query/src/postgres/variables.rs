@@ -1,6 +1,12 @@
 //! The state of a connection that statements can read.
 
-use super::time_zone::TimeZone;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use watershed_pgtypes::TimeZone;
+
+/// A call of `set_config`: the name, the value, and whether it lasts only for the transaction.
+pub type Assignment = (String, String, bool);
 
 /// The state of a connection.
 #[derive(Clone, Debug)]
@@ -15,6 +21,10 @@ pub struct Variables {
     pub zone: TimeZone,
     /// The names and values of all settings.
     pub settings: Vec<(&'static str, String)>,
+    /// The start of the transaction, in which `now()` does not change.
+    pub began_at: Option<chrono::DateTime<chrono::Utc>>,
+    /// The statement adds its calls of `set_config`, for the session to apply.
+    pub assignments: Arc<Mutex<Vec<Assignment>>>,
 }
 
 impl Variables {

@@ -30,10 +30,16 @@ FROM _columns WHERE description IS NOT NULL;
 CREATE VIEW pg_type AS
 SELECT * FROM _types WHERE typnamespace = 11 AND oid < 10000 AND typrelid = 0;
 
+CREATE VIEW _type_functions AS
+SELECT min(oid) AS oid, proname, 11::INT AS pronamespace
+FROM (SELECT oid * 4 AS oid, typinput AS proname FROM _types UNION ALL SELECT oid * 4 + 1, typoutput FROM _types
+    UNION ALL SELECT oid * 4 + 2, typreceive FROM _types UNION ALL SELECT oid * 4 + 3, typsend FROM _types) AS functions
+WHERE proname <> '-' GROUP BY proname;
+
 CREATE VIEW pg_database AS
 SELECT 16383::INT AS oid, database_name AS datname, 10::INT AS datdba, 6::INT AS encoding, 'c' AS datlocprovider,
     false AS datistemplate, true AS datallowconn, (-1)::INT AS datconnlimit, 0::INT AS dattablespace,
-    'C' AS datcollate, 'C' AS datctype, NULL::TEXT AS daticulocale, NULL::TEXT[] AS datacl
+    'C' AS datcollate, 'C.UTF-8' AS datctype, NULL::TEXT AS daticulocale, NULL::TEXT[] AS datacl
 FROM _login;
 
 CREATE VIEW pg_roles AS
@@ -43,13 +49,26 @@ SELECT user_name AS rolname, false AS rolsuper, true AS rolinherit, false AS rol
 FROM _login;
 
 CREATE VIEW pg_settings AS
-SELECT name, setting, NULL::TEXT AS unit, NULL::TEXT AS category, NULL::TEXT AS short_desc, 'string' AS vartype
+SELECT name, setting, NULL::TEXT AS unit, NULL::TEXT AS category, NULL::TEXT AS short_desc, 'string' AS vartype,
+    setting AS reset_val
 FROM _settings;
 
 CREATE VIEW pg_tables AS
 SELECT DISTINCT 'public' AS schemaname, table_name AS tablename, user_name AS tableowner, NULL::TEXT AS tablespace,
     false AS hasindexes, false AS hasrules, false AS hastriggers, false AS rowsecurity
 FROM _columns, _login;
+
+CREATE VIEW pg_indexes AS
+SELECT '' AS schemaname, '' AS tablename, '' AS indexname, '' AS tablespace, '' AS indexdef WHERE false;
+
+CREATE VIEW pg_policies AS
+SELECT '' AS schemaname, '' AS tablename, '' AS policyname, '' AS cmd, '' AS qual WHERE false;
+
+CREATE VIEW pg_sequences AS
+SELECT '' AS schemaname, '' AS sequencename, '' AS sequenceowner, 0::BIGINT AS last_value WHERE false;
+
+CREATE VIEW information_schema.character_sets AS
+SELECT 'UTF8' AS character_set_name, 'UCS' AS character_repertoire, 'UTF8' AS form_of_use;
 
 CREATE VIEW information_schema.schemata AS
 SELECT database_name AS catalog_name, schema_name, user_name AS schema_owner

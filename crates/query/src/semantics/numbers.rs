@@ -135,12 +135,17 @@ pub(crate) fn correct(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
     Ok(())
 }
 
+/// The statements of PostgreSQL's clients ask for NaN and infinity in this way.
+fn keeps_all(value: &Expr) -> bool {
+    matches!(value, Expr::ScalarFunction(call) if call.func.inner().downcast_ref() == Some(&Internal::Canonical))
+}
+
 fn correct_aggregate(function: &mut Arc<AggregateUDF>, args: &mut [Expr], schema: &DFSchema) {
     let Some(value) = args.first_mut() else {
         return;
     };
     match value.get_type(schema) {
-        Ok(DataType::Float64) if STATISTICS.contains(&function.name()) => {
+        Ok(DataType::Float64) if STATISTICS.contains(&function.name()) && !keeps_all(value) => {
             replace(value, |value| Internal::Finite.of(value));
         }
         Ok(DataType::Int64) if function.name() == "sum" => *function = Arc::clone(&CHECKED_SUM),

@@ -6,8 +6,10 @@
 use arrow::datatypes::DataType::{self, Timestamp};
 use arrow::datatypes::IntervalUnit::MonthDayNano;
 use arrow::datatypes::TimeUnit::{Microsecond, Nanosecond};
-use datafusion::common::DFSchema;
-use datafusion::logical_expr::{Expr, ExprSchemable as _, Operator, cast, try_cast};
+use datafusion::common::{DFSchema, ScalarValue};
+use datafusion::logical_expr::{
+    BinaryExpr, Expr, ExprSchemable as _, Operator, cast, lit, try_cast,
+};
 
 use super::dates;
 use crate::functions::Internal;
@@ -76,6 +78,62 @@ pub(crate) fn keep_microseconds(expr: &mut Expr, schema: &DFSchema) -> bool {
         _ => return false,
     }
     true
+}
+
+/// Arrow adds only the days of an interval to a date. Returns whether the type has changed.
+pub(crate) fn add_hours_to_dates(expr: &mut Expr, schema: &DFSchema) -> bool {
+    let Expr::BinaryExpr(BinaryExpr {
+        left,
+        op: Operator::Plus | Operator::Minus,
+        right,
+    }) = expr
+    else {
+        return false;
+    };
+    let has_hours = |length: &Expr| match length.as_literal() {
+        Some(ScalarValue::IntervalMonthDayNano(length)) => {
+            length.is_some_and(|length| length.nanoseconds != 0)
+        }
+        _ => matches!(
+            length.get_type(schema),
+            Ok(DataType::Interval(MonthDayNano))
+        ),
+    };
+    let is_date = |date: &Expr| matches!(date.get_type(schema), Ok(DataType::Date32));
+    let date = match () {
+        () if has_hours(right) && is_date(left) => left,
+        () if has_hours(left) && is_date(right) => right,
+        () => return false,
+    };
+    replace(date, |date| cast(date, Timestamp(Microsecond, None)));
+    true
+}
+
+/// Of the difference of two times, Arrow gives the total in a unit in place of that field.
+pub(crate) fn extract_fields(expr: &mut Expr, schema: &DFSchema) {
+    if let Expr::ScalarFunction(call) = expr
+        && call.name() == "date_part"
+        && let [field, length] = &mut call.args[..]
+        && let Some(Some(field)) = field.as_literal().and_then(ScalarValue::try_as_str)
+        && let Ok(kind @ DataType::Duration(_)) = length.get_type(schema)
+    {
+        let whole_seconds = match field
+            .to_lowercase()
+            .trim_matches('\'')
+            .trim_end_matches('s')
+        {
+            "hour" => 86_400,
+            "minute" => 3_600,
+            "second" | "millisecond" | "microsecond" => 60,
+            _ => return,
+        };
+        let ticks = |length| cast(length, DataType::Int64);
+        let whole = cast(
+            lit(ScalarValue::DurationSecond(Some(whole_seconds))),
+            kind.clone(),
+        );
+        replace(length, |length| cast(ticks(length) % ticks(whole), kind));
+    }
 }
 
 fn was_nanoseconds(expr: &Expr, schema: &DFSchema) -> bool {

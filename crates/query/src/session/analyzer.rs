@@ -49,6 +49,8 @@ impl AnalyzerRule for BeforeCoercion {
                 ids::ignore_case(expr);
                 regexes::correct(expr);
                 similar_to::correct(expr);
+                times::extract_fields(expr, schema);
+                types_changed |= times::add_hours_to_dates(expr, schema);
                 types_changed |= times::keep_microseconds(expr, schema);
                 Ok(())
             })?;

@@ -18,15 +18,16 @@ use crate::scan::time_travel::EVENTS_AT;
 /// # Errors
 /// [`QueryError::InvalidSql`] when it does not parse, [`QueryError::Refused`] for everything that is not a plain read.
 pub(crate) fn check(sql: &str) -> Result<Parsed, QueryError> {
-    check_rewritten(sql, |_| Ok(()))
+    check_rewritten(sql, false, |_| Ok(()))
 }
 
 /// Like [`check`], for the statement that `rewrite` makes of the parsed one.
 pub(crate) fn check_rewritten(
     sql: &str,
+    is_postgres: bool,
     rewrite: impl FnOnce(&mut Parsed) -> Result<(), QueryError>,
 ) -> Result<Parsed, QueryError> {
-    let mut statements = syntax::statements(sql)?.into_iter();
+    let mut statements = syntax::statements(sql, is_postgres)?.into_iter();
     match (statements.next(), statements.next()) {
         (None, _) => Err(QueryError::InvalidSql {
             message: "no statement".into(),

@@ -110,7 +110,9 @@ impl Request {
         let postgres = self.engine.postgres.as_deref();
         let parse = |state: &SessionState| {
             threads::compute(is_long, || match postgres {
-                Some(postgres) => guard::check_rewritten(sql, |it| postgres.translate(it, state)),
+                Some(postgres) => {
+                    guard::check_rewritten(sql, true, |it| postgres.translate(it, state))
+                }
                 None => guard::check(sql),
             })
         };

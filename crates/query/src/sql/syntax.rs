@@ -21,8 +21,8 @@ use dialect::EventsDialect;
 /// The longest text, in bytes.
 const TEXT_BYTES_MAX: usize = 4 << 20;
 
-pub(crate) fn statements(sql: &str) -> Result<VecDeque<Statement>, QueryError> {
-    let mut statements = parse(sql, |parser| parser.parse_statements())?;
+pub(crate) fn statements(sql: &str, is_postgres: bool) -> Result<VecDeque<Statement>, QueryError> {
+    let mut statements = parse(sql, is_postgres, |parser| parser.parse_statements())?;
     for mut statement in &mut statements {
         while let Statement::Explain(explain) = statement {
             statement = &mut explain.statement;
@@ -35,7 +35,7 @@ pub(crate) fn statements(sql: &str) -> Result<VecDeque<Statement>, QueryError> {
 }
 
 pub(crate) fn expression(text: &str) -> Result<ExprWithAlias, QueryError> {
-    let mut parsed = parse(text, |parser| parser.parse_into_expr())?;
+    let mut parsed = parse(text, false, |parser| parser.parse_into_expr())?;
     tree::normalize(&mut parsed.expr)?;
     Ok(parsed)
 }
@@ -48,11 +48,15 @@ pub(crate) fn planning_bytes(text: &str) -> usize {
 
 fn parse<T>(
     text: &str,
+    is_postgres: bool,
     read: impl FnOnce(&mut DFParser<'_>) -> Result<T, DataFusionError>,
 ) -> Result<T, QueryError> {
     within(text.len(), TEXT_BYTES_MAX, "bytes")?;
-    let tokens = tokens::of(text)?;
-    let dialect = EventsDialect::for_tokens(tokens.len());
+    let mut tokens = tokens::of(text)?;
+    if is_postgres {
+        tokens = tokens::with_operators_of_postgres(tokens);
+    }
+    let dialect = EventsDialect::for_tokens(tokens.len(), is_postgres);
     let parser = DFParserBuilder::new(tokens).with_dialect(&dialect).build();
     parser
         .and_then(|mut parser| read(&mut parser))

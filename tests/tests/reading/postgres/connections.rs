@@ -6,7 +6,7 @@ use watershed_tests::{answered, until};
 use super::{ENDLESS, PG_ADDR, query_memory, with_three_actors};
 use crate::reading::keyed::Node;
 
-async fn log_in(node: &Node) -> Connection {
+pub(super) async fn log_in(node: &Node) -> Connection {
     let connection = Connection::log_in(&node.server.postgres(), Some(&node.key)).await;
     connection.expect("logs in")
 }

@@ -6,6 +6,7 @@ use arrow::datatypes::{DataType, Int64Type, IntervalMonthDayNanoType};
 use datafusion::common::Result;
 use datafusion::logical_expr::ColumnarValue;
 
+use crate::functions::postgres::PREFIX;
 use crate::runtime::width;
 
 const DAY_NS: i128 = 86_400_000_000_000;
@@ -135,7 +136,7 @@ pub(super) fn result_bytes(function: &str, args: &[ColumnarValue], rows: usize) 
         ColumnarValue::Array(values) => width::of_array(values),
         ColumnarValue::Scalar(_) => widest(value) * rows,
     };
-    let of_row: fn(&Row<'_>) -> i128 = match function {
+    let of_row: fn(&Row<'_>) -> i128 = match function.trim_start_matches(PREFIX) {
         "repeat" => |row| row.length(0).max(1) * row.count(1),
         "lpad" | "rpad" => |row| row.length(0) + row.count(1) * row.length(2).clamp(1, 4),
         "array_repeat" => |row| row.bytes(0).max(8) * row.count(1),
@@ -153,10 +154,11 @@ pub(super) fn result_bytes(function: &str, args: &[ColumnarValue], rows: usize) 
         "string_to_array" | "translate" | "encode" | "quote_ident" | "parse_ident" => {
             return Ok(4 * args.first().map_or(0, total));
         }
-        "to_char" | "format_time" => return Ok(16 * args.last().map_or(0, total)),
+        "to_char" => return Ok(16 * args.last().map_or(0, total)),
         "concat" | "make_array" | "array_concat" | "struct" | "named_struct" => {
             return Ok(args.iter().map(total).sum());
         }
+        "_array" => return Ok(16 * args.first().map_or(0, total)),
         "arrays_zip" => return Ok(args.iter().map(total).max().unwrap_or(0) * args.len()),
         "concat_ws" => {
             return Ok(
@@ -182,7 +184,8 @@ pub(super) fn row_steps(function: &str, args: &[ColumnarValue]) -> usize {
         "levenshtein" | "btrim" | "ltrim" | "rtrim" | "strpos" => 1,
         "array_has_all" | "array_has_any" => 4,
         // Nearly all patterns take linear time, and each slice compiles the pattern again.
-        _ if function.starts_with("regexp_") => 4,
+        _ if function.trim_start_matches(PREFIX).starts_with("regexp_") => 4,
+        "pg_substring" => 4,
         _ => return 0,
     };
     match args {

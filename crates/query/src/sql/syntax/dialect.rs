@@ -1,10 +1,12 @@
 //! sqlparser's generic dialect, with PostgreSQL's operator precedence and a limit on backtracking.
+//!
+//! Over other protocols, pattern matches keep their generic precedence.
 
 use std::any::TypeId;
 use std::cell::Cell;
 
-use datafusion::sql::sqlparser::ast::Expr;
-use datafusion::sql::sqlparser::dialect::{Dialect, GenericDialect, Precedence};
+use datafusion::sql::sqlparser::ast::{Expr, UnaryOperator};
+use datafusion::sql::sqlparser::dialect::{Dialect, GenericDialect, PostgreSqlDialect, Precedence};
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
 use datafusion::sql::sqlparser::tokenizer::Token;
 
@@ -14,11 +16,13 @@ use crate::runtime::check_cancelled;
 pub(super) struct EventsDialect {
     /// The parser tries several readings of nested expressions, which can take exponential time.
     steps_left: Cell<usize>,
+    is_postgres: bool,
 }
 
 impl EventsDialect {
-    pub(super) fn for_tokens(tokens: usize) -> Self {
+    pub(super) fn for_tokens(tokens: usize, is_postgres: bool) -> Self {
         Self {
+            is_postgres,
             steps_left: Cell::new(50_000 + 16 * tokens),
         }
     }
@@ -40,6 +44,21 @@ impl EventsDialect {
     }
 }
 
+/// Whether PostgreSQL has no other value for the arrow that comes next if it binds most tightly, as
+/// in `'a' || b ->> 'c'` and `b ->> 'c'::int`. It refuses both, and our other protocols do not.
+fn has_plain_key(parser: &Parser) -> bool {
+    let is_cast_to_text = parser.peek_nth_token_ref(2).token == Token::DoubleColon
+        && ["text", "varchar"].contains(
+            &&*parser
+                .peek_nth_token_ref(3)
+                .token
+                .to_string()
+                .to_lowercase(),
+        );
+    matches!(&parser.peek_nth_token_ref(1).token, Token::SingleQuotedString(key) if key.parse::<i32>().is_err())
+        && !is_cast_to_text
+}
+
 macro_rules! as_generic {
     ($($feature:ident)*) => {
         $(fn $feature(&self) -> bool { GenericDialect.$feature() })*
@@ -59,18 +78,48 @@ impl Dialect for EventsDialect {
         GenericDialect.is_identifier_part(character)
     }
 
-    fn parse_prefix(&self, _: &mut Parser) -> Option<Result<Expr, ParserError>> {
-        self.step().err().map(Err)
+    fn parse_prefix(&self, parser: &mut Parser) -> Option<Result<Expr, ParserError>> {
+        if let Err(error) = self.step() {
+            return Some(Err(error));
+        }
+        // `-2 ^ 2` is 4.
+        parser.consume_token(&Token::Minus).then(|| {
+            let expr = Box::new(parser.parse_subexpr(self.prec_value(Precedence::AtTz))?);
+            Ok(Expr::UnaryOp {
+                op: UnaryOperator::Minus,
+                expr,
+            })
+        })
+    }
+
+    fn prec_value(&self, precedence: Precedence) -> u8 {
+        match self.is_postgres {
+            true => PostgreSqlDialect {}.prec_value(precedence),
+            false => GenericDialect.prec_value(precedence),
+        }
     }
 
     fn get_next_precedence(&self, parser: &Parser) -> Option<Result<u8, ParserError>> {
-        let precedence = match parser.peek_token_ref().token {
+        let precedence = match &parser.peek_token_ref().token {
             // `IS [NOT] DISTINCT FROM`, see `upstream::distinct_from`.
-            Token::CustomBinaryOperator(_) => Precedence::Is,
+            Token::CustomBinaryOperator(name) if name.starts_with("IS") => Precedence::Is,
             // The generic dialect reads `a ->> 'b' = 'c'` as `a ->> ('b' = 'c')`.
-            Token::Arrow | Token::LongArrow => Precedence::DoubleColon,
+            Token::Arrow | Token::LongArrow if !self.is_postgres || has_plain_key(parser) => {
+                Precedence::DoubleColon
+            }
+            Token::Caret => return Some(Ok(self.prec_value(Precedence::MulDivModOp) + 1)),
+            Token::Tilde
+            | Token::TildeAsterisk
+            | Token::ExclamationMarkTilde
+            | Token::ExclamationMarkTildeAsterisk
+                if self.is_postgres =>
+            {
+                Precedence::PgOther
+            }
+            _ if self.is_postgres => return PostgreSqlDialect {}.get_next_precedence(parser),
             // It also reads `'a' || 1 + 2` as `('a' || 1) + 2`.
             Token::StringConcat => Precedence::Xor,
+            Token::Pipe | Token::ShiftLeft | Token::ShiftRight => Precedence::Ampersand,
             _ => return None,
         };
         Some(Ok(self.prec_value(precedence)))

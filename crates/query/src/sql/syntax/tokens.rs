@@ -37,6 +37,29 @@ pub(super) fn of(text: &str) -> Result<Vec<TokenWithSpan>, QueryError> {
     Ok(tokens)
 }
 
+/// The generic dialect takes `?`, `?|`, `?&` and `#` for other things.
+pub(super) fn with_operators_of_postgres(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+    let mut all = Vec::<TokenWithSpan>::with_capacity(tokens.len());
+    for mut next in tokens {
+        let last = all
+            .last_mut()
+            .filter(|last| last.token == Token::Question && last.span.end == next.span.start);
+        match (&next.token, last) {
+            (Token::Pipe, Some(last)) => last.token = Token::QuestionPipe,
+            (Token::Ampersand, Some(last)) => last.token = Token::QuestionAnd,
+            (token, _) => {
+                match token {
+                    Token::Placeholder(name) if name == "?" => next.token = Token::Question,
+                    Token::Sharp => next.token = Token::CustomBinaryOperator("#".to_owned()),
+                    _ => {}
+                }
+                all.push(next);
+            }
+        }
+    }
+    all
+}
+
 /// A word inside a path is a key, also if it is a function elsewhere, as in `attributes.user.id`.
 fn unreserve_key(tokens: &mut [TokenWithSpan]) {
     if let [.., before, key, after] = tokens

@@ -1,21 +1,12 @@
 //! `to_char` of times, with PostgreSQL's patterns.
 
 use std::fmt::Write as _;
-use std::sync::{Arc, LazyLock};
 
-use arrow::array::StringArray;
-use arrow::datatypes::DataType;
-use chrono::{DateTime, Datelike as _, NaiveDateTime, Timelike as _};
-use datafusion::common::{Result, exec_err, plan_err};
-use datafusion::logical_expr::{
-    ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
-};
+use chrono::{Datelike as _, NaiveDateTime, Timelike as _};
 
-use super::local_times::microseconds;
-use super::time_zone::TimeZone;
-use crate::functions::map_values;
+use super::calendar;
+use crate::error::{Result, fail};
 
-pub(super) const NAME: &str = "format_time";
 const PATTERN_BYTES_MAX: usize = 1_000;
 
 #[derive(Clone, Copy)]
@@ -75,10 +66,16 @@ struct Item<'a> {
     is_padded: bool,
 }
 
+/// The last pattern, which is mostly a constant.
+#[derive(Default)]
+pub(crate) struct Parsed<'a>(&'a str, Vec<Item<'a>>);
+
 fn parse(pattern: &str) -> Result<Vec<Item<'_>>> {
     if pattern.len() > PATTERN_BYTES_MAX {
         let bytes = pattern.len();
-        return exec_err!("to_char: the pattern has {bytes} bytes, limit {PATTERN_BYTES_MAX}");
+        return fail(format!(
+            "to_char: the pattern has {bytes} bytes, limit {PATTERN_BYTES_MAX}"
+        ));
     }
     let (mut items, mut rest, mut is_quoted, mut is_padded) = (Vec::new(), pattern, false, true);
     while let Some(first) = rest.chars().next() {
@@ -90,9 +87,9 @@ fn parse(pattern: &str) -> Result<Vec<Item<'_>>> {
         let mut known = PATTERNS.iter().copied().chain(others);
         let (bytes, part) = match known.find(|(name, _)| starts(name)) {
             Some((name, Part::Unsupported)) => {
-                return exec_err!(
+                return fail(format!(
                     "to_char: the pattern {name} is not supported; put plain text in double quotes"
-                );
+                ));
             }
             Some((name, part)) => (name.len(), Some(part)),
             None if starts("FM") => (2, None),
@@ -118,8 +115,21 @@ fn parse(pattern: &str) -> Result<Vec<Item<'_>>> {
     Ok(items)
 }
 
-fn format(items: &[Item<'_>], local_us: i64, offset_us: i64) -> Option<String> {
-    let time = DateTime::from_timestamp_micros(local_us)?.naive_utc();
+/// `None` for an empty pattern.
+pub(crate) fn format<'a>(
+    last: &mut Parsed<'a>,
+    pattern: &'a str,
+    local_us: i64,
+    offset_us: i64,
+) -> Result<Option<String>> {
+    if last.0 != pattern {
+        *last = Parsed(pattern, parse(pattern)?);
+    }
+    let text = write(&last.1, calendar(local_us)?, offset_us);
+    Ok(text.filter(|_| !pattern.is_empty()))
+}
+
+fn write(items: &[Item<'_>], time: NaiveDateTime, offset_us: i64) -> Option<String> {
     let mut text = String::new();
     for item in items {
         let padded = |width| if item.is_padded { width } else { 0 };
@@ -150,51 +160,6 @@ fn format(items: &[Item<'_>], local_us: i64, offset_us: i64) -> Option<String> {
     Some(text)
 }
 
-pub(super) fn function(session: TimeZone) -> ScalarUDF {
-    ToChar(session).into()
-}
-
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct ToChar(TimeZone);
-
-impl ScalarUDFImpl for ToChar {
-    fn name(&self) -> &'static str {
-        NAME
-    }
-
-    fn signature(&self) -> &Signature {
-        static TWO: LazyLock<Signature> =
-            LazyLock::new(|| Signature::any(2, Volatility::Immutable));
-        &TWO
-    }
-
-    fn return_type(&self, types: &[DataType]) -> Result<DataType> {
-        match &types[0] {
-            DataType::Timestamp(..) | DataType::Date32 | DataType::Date64 => Ok(DataType::Utf8),
-            other => plan_err!("to_char formats only dates and timestamps, found {other}"),
-        }
-    }
-
-    fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let ColumnarValue::Scalar(pattern) = &call.args[1] else {
-            return exec_err!("to_char: the pattern must be a constant");
-        };
-        let items = parse(pattern.try_as_str().flatten().unwrap_or_default())?;
-        map_values(&call.args[0], |times| {
-            let zone = match times.data_type() {
-                DataType::Timestamp(_, None) => TimeZone::default(),
-                _ => self.0,
-            };
-            let instants = microseconds(times, zone)?;
-            let texts = instants.iter().map(|us| {
-                let us = us.filter(|_| !items.is_empty())?;
-                format(&items, zone.0.local(us), zone.offset_us(us))
-            });
-            Ok(Arc::new(texts.collect::<StringArray>()) as _)
-        })
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -209,11 +174,16 @@ mod tests {
                 .map(|_| pieces[random.usize(..pieces.len())])
                 .collect();
             let us = random.i64(-(1 << 60)..1 << 60);
-            if let Ok(items) = parse(&pattern) {
-                assert!(format(&items, us, 0).unwrap().len() <= 16 * pattern.len());
+            if let Ok(Some(text)) = format(&mut Parsed::default(), &pattern, us, 0) {
+                assert!(text.len() <= 16 * pattern.len());
             }
             let quoted = format!("{pattern:?}");
-            assert_eq!(format(&parse(&quoted).unwrap(), us, 0).unwrap(), pattern);
+            assert_eq!(
+                format(&mut Parsed::default(), &quoted, us, 0)
+                    .unwrap()
+                    .unwrap(),
+                pattern
+            );
         }
     }
 }

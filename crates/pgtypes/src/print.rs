@@ -1,16 +1,16 @@
-//! The text and binary forms of single values.
+//! The texts in which single values are sent.
 
 use std::fmt::{Display, LowerExp};
 use std::io::Write as _;
+use std::str::FromStr;
 
-use bytes::BufMut as _;
 use chrono::{Datelike as _, NaiveDate};
 
-pub(super) const DAY_US: i64 = 86_400_000_000;
+pub const DAY_US: i64 = crate::time::DAY_US;
 /// Binary times count from the year 2000.
-pub(super) const EPOCH_DAYS: i32 = 10_957;
+pub const EPOCH_DAYS: i32 = 10_957;
 
-pub(super) fn display(out: &mut Vec<u8>, value: impl Display) {
+pub fn display(out: &mut Vec<u8>, value: impl Display) {
     write!(out, "{value}").expect("invariant: a vector takes all bytes");
 }
 
@@ -25,22 +25,69 @@ fn digits<const N: usize>(out: &mut Vec<u8>, value: i64) {
 }
 
 /// The shortest text that is read back as the same number.
-pub(super) fn float(out: &mut Vec<u8>, value: impl Into<f64> + Display + LowerExp + Copy) {
+pub fn float<F: Into<f64> + Display + LowerExp + FromStr + Copy>(out: &mut Vec<u8>, value: F) {
     let wide: f64 = value.into();
     if wide.is_infinite() {
         display(out, if wide < 0.0 { "-Infinity" } else { "Infinity" });
-    } else if wide.is_nan() || wide == 0.0 || (1e-4..1e15).contains(&wide.abs()) {
-        display(out, value);
+        return;
+    }
+    let (digits_max, bits) = if size_of::<F>() == 4 {
+        (6, 24)
     } else {
-        let text = format!("{value:e}");
-        let (digits, exponent) = text.split_once('e').unwrap_or_default();
-        let exponent: i32 = exponent.parse().unwrap_or_default();
-        display(out, format_args!("{digits}e{exponent:+03}"));
+        (15, 53)
+    };
+    let mut text = format!("{value:e}");
+    let decimals = |text: &str| {
+        text.find('.')
+            .zip(text.find('e'))
+            .map_or(0, |(dot, end)| end - dot - 1)
+    };
+    // Only such a value can lie halfway between two texts, or have a text that lies halfway to the next
+    // float. PostgreSQL takes the even text, and none that is halfway.
+    let may_tie =
+        (wide * f64::from(1 << 30)).fract() == 0.0 && (decimals(&text) > 5 || wide.abs() > 1e6);
+    if may_tie {
+        let shortest = decimals(&text);
+        let nearest = (shortest..17).map(|count| format!("{value:.count$e}"));
+        let is_same = |text: &String| {
+            text.parse::<F>()
+                .is_ok_and(|read| read.into().to_bits() == wide.to_bits())
+        };
+        let mut texts = nearest.map(|near| if is_same(&near) { near } else { text.clone() });
+        text = texts
+            .find(|text| significant_bits(text) != Some(bits + 1))
+            .unwrap_or(text);
+    }
+    let parts = text.split_once('e');
+    match parts.and_then(|(digits, exponent)| Some((digits, exponent.parse::<isize>().ok()?))) {
+        Some((digits, exponent)) if !(-4..digits_max).contains(&exponent) => {
+            display(out, format_args!("{digits}e{exponent:+03}"));
+        }
+        Some((_, exponent)) if may_tie => {
+            let count = decimals(&text).saturating_sub_signed(exponent);
+            display(out, format_args!("{value:.count$}"));
+        }
+        _ => display(out, value),
     }
 }
 
+/// The binary digits of a whole number like `1.5e20`, without the zeros at their end.
+fn significant_bits(text: &str) -> Option<u32> {
+    let (digits, exponent) = text.trim_start_matches('-').split_once('e')?;
+    let digits = digits.replace('.', "");
+    let tens = exponent
+        .parse::<u32>()
+        .ok()?
+        .checked_sub(u32::try_from(digits.len() - 1).ok()?)?;
+    let whole = digits
+        .parse::<u128>()
+        .ok()?
+        .checked_mul(5_u128.checked_pow(tens)?)?;
+    (u128::BITS - whole.leading_zeros()).checked_sub(whole.trailing_zeros())
+}
+
 /// A time of day, or a length of time that is not negative.
-pub(super) fn time(out: &mut Vec<u8>, us: i64) {
+pub fn time(out: &mut Vec<u8>, us: i64) {
     let seconds = us / 1_000_000;
     match seconds / 3_600 {
         hours @ ..100 => digits::<2>(out, hours),
@@ -58,7 +105,7 @@ pub(super) fn time(out: &mut Vec<u8>, us: i64) {
 }
 
 /// Writes a date, what `rest` adds, and the era. Returns `None` beyond the year 262 000.
-pub(super) fn date(out: &mut Vec<u8>, days: i64, rest: impl FnOnce(&mut Vec<u8>)) -> Option<()> {
+pub fn date(out: &mut Vec<u8>, days: i64, rest: impl FnOnce(&mut Vec<u8>)) -> Option<()> {
     let date = NaiveDate::from_epoch_days(days.try_into().ok()?)?;
     let (is_common_era, year) = date.year_ce();
     match year {
@@ -77,7 +124,7 @@ pub(super) fn date(out: &mut Vec<u8>, days: i64, rest: impl FnOnce(&mut Vec<u8>)
 }
 
 /// With an offset, the local time of an instant and that offset.
-pub(super) fn timestamp(out: &mut Vec<u8>, us: i64, offset_us: Option<i64>) -> Option<()> {
+pub fn timestamp(out: &mut Vec<u8>, us: i64, offset_us: Option<i64>) -> Option<()> {
     let local = us.checked_add(offset_us.unwrap_or(0))?;
     date(out, local.div_euclid(DAY_US), |out| {
         out.push(b' ');
@@ -92,7 +139,7 @@ pub(super) fn timestamp(out: &mut Vec<u8>, us: i64, offset_us: Option<i64>) -> O
     })
 }
 
-pub(super) fn interval(out: &mut Vec<u8>, months: i32, days: i32, us: i64) {
+pub fn interval(out: &mut Vec<u8>, months: i32, days: i32, us: i64) {
     let (start, mut follows_negative) = (out.len(), false);
     for (count, unit) in [(months / 12, "year"), (months % 12, "mon"), (days, "day")] {
         if count != 0 {
@@ -116,7 +163,7 @@ pub(super) fn interval(out: &mut Vec<u8>, months: i32, days: i32, us: i64) {
     time(out, us.saturating_abs());
 }
 
-pub(super) fn hex(out: &mut Vec<u8>, bytes: &[u8]) {
+pub fn hex(out: &mut Vec<u8>, bytes: &[u8]) {
     let digit = |value: u8| b"0123456789abcdef"[usize::from(value)];
     out.extend(
         bytes
@@ -125,27 +172,8 @@ pub(super) fn hex(out: &mut Vec<u8>, bytes: &[u8]) {
     );
 }
 
-/// The binary form of a decimal text: digits of the base 10 000.
-pub(super) fn numeric(out: &mut Vec<u8>, text: &str) -> Option<()> {
-    let unsigned = text.trim_start_matches('-');
-    let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
-    let [before, after] = [whole, fraction].map(|part| part.len().div_ceil(4));
-    out.put_i16((before + after).try_into().ok()?);
-    out.put_i16(i16::try_from(before).ok()? - 1);
-    out.put_u16(if text.starts_with('-') { 0x4000 } else { 0 });
-    out.put_i16(fraction.len().try_into().ok()?);
-    let zeros = |count| std::iter::repeat_n(b'0', count);
-    let all = zeros(4 * before - whole.len()).chain(whole.bytes());
-    let mut all = all.chain(fraction.bytes()).chain(zeros(3));
-    for _ in 0..before + after {
-        let group = all.by_ref().take(4);
-        out.put_u16(group.fold(0, |sum, digit| sum * 10 + u16::from(digit - b'0')));
-    }
-    Some(())
-}
-
 /// Puts the element of an array that starts at `start` into quotes, if it needs them.
-pub(super) fn quote_element(out: &mut Vec<u8>, start: usize) {
+pub fn quote_element(out: &mut Vec<u8>, start: usize) {
     let text = &out[start..];
     let is_special = |byte: &u8| b"{},\"\\\x0b".contains(byte) || byte.is_ascii_whitespace();
     if text.is_empty() || text.eq_ignore_ascii_case(b"NULL") || text.iter().any(is_special) {

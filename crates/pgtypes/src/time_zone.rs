@@ -1,13 +1,12 @@
 //! Time zones as PostgreSQL names them.
 
-use arrow::datatypes::{DataType, TimeUnit};
-use watershed_schema::arrow::UTC;
-
-use crate::functions::zone::Zone;
+use crate::zone::Zone;
 
 /// The time zone of a session.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct TimeZone(pub(super) Zone);
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize,
+)]
+pub struct TimeZone(pub(crate) Zone);
 
 impl TimeZone {
     /// Reads an IANA name, or an offset such as `+05:30` or `UTC-3`. As in POSIX, a positive offset
@@ -35,17 +34,16 @@ impl TimeZone {
         self.0.offset_us(at_us)
     }
 
-    /// Arrow's type for instants in this zone.
-    pub(super) fn data_type(self) -> DataType {
-        let name = match self.0 {
+    /// Its name in Arrow.
+    #[must_use]
+    pub fn arrow_name(self) -> String {
+        match self.0 {
             Zone::Named(zone) => zone.name().to_owned(),
-            Zone::Fixed { offset_us: 0 } => UTC.to_owned(),
             Zone::Fixed { offset_us } => {
                 let minutes = offset_us.abs() / 60_000_000;
                 let sign = if offset_us < 0 { '-' } else { '+' };
                 format!("{sign}{:02}:{:02}", minutes / 60, minutes % 60)
             }
-        };
-        DataType::Timestamp(TimeUnit::Microsecond, Some(name.into()))
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! Time zones: the conversion between instants and local times, both in microseconds.
 
-use chrono::{DateTime, Offset as _, TimeZone as _};
+use chrono::{DateTime, Datelike as _, NaiveDateTime, Offset as _, TimeZone as _};
 use chrono_tz::Tz;
 
 const SECOND_US: i64 = 1_000_000;
@@ -28,6 +28,19 @@ mod by_name {
     }
 }
 
+/// The library lists clock changes up to 2099. A later year has those of one with the same calendar.
+fn in_listed_year(time: NaiveDateTime) -> NaiveDateTime {
+    if time.year() < 2100 {
+        return time;
+    }
+    let mut alike = (2072..2100).filter_map(|year| time.with_year(year));
+    alike
+        .find(|other| {
+            other.weekday() == time.weekday() && other.date().leap_year() == time.date().leap_year()
+        })
+        .unwrap_or(time)
+}
+
 impl Default for Zone {
     fn default() -> Self {
         Self::UTC
@@ -35,13 +48,13 @@ impl Default for Zone {
 }
 
 impl Zone {
-    pub(crate) const UTC: Self = Self::Fixed { offset_us: 0 };
+    pub const UTC: Self = Self::Fixed { offset_us: 0 };
     /// The accepted forms, for messages.
-    pub(crate) const FORM: &'static str =
-        "a name such as Europe/Berlin, or an offset such as +05:30";
+    pub const FORM: &'static str = "a name such as Europe/Berlin, or an offset such as +05:30";
 
     /// Reads an IANA name in any case, or an offset: `+05:30`, `+0530` or `+05`.
-    pub(crate) fn from_name(name: &str) -> Option<Self> {
+    #[must_use]
+    pub fn from_name(name: &str) -> Option<Self> {
         if name.eq_ignore_ascii_case("UTC") {
             return Some(Self::UTC);
         }
@@ -57,17 +70,19 @@ impl Zone {
             .map(Self::Named)
     }
 
-    pub(crate) fn offset_us(self, at_us: i64) -> i64 {
+    #[must_use]
+    pub fn offset_us(self, at_us: i64) -> i64 {
         match self {
             Self::Fixed { offset_us } => offset_us,
             Self::Named(zone) => DateTime::from_timestamp_micros(at_us).map_or(0, |at| {
-                let offset = zone.offset_from_utc_datetime(&at.naive_utc());
+                let offset = zone.offset_from_utc_datetime(&in_listed_year(at.naive_utc()));
                 i64::from(offset.fix().local_minus_utc()) * SECOND_US
             }),
         }
     }
 
-    pub(crate) fn local(self, at_us: i64) -> i64 {
+    #[must_use]
+    pub fn local(self, at_us: i64) -> i64 {
         at_us.saturating_add(self.offset_us(at_us))
     }
 
@@ -79,7 +94,8 @@ impl Zone {
 
     /// The instant of a local time. As in PostgreSQL, a repeated time is the later instant, and a
     /// skipped one has the offset from before the change.
-    pub(crate) fn instant(self, local_us: i64) -> i64 {
+    #[must_use]
+    pub fn instant(self, local_us: i64) -> i64 {
         let [before, after] = self.readings(local_us);
         if self.local(after) == local_us {
             after
@@ -89,7 +105,8 @@ impl Zone {
     }
 
     /// The first instant at which the clocks show this time or a later one.
-    pub(crate) fn first_instant(self, local_us: i64) -> i64 {
+    #[must_use]
+    pub fn first_instant(self, local_us: i64) -> i64 {
         let [before, after] = self.readings(local_us);
         let shown = [before, after]
             .into_iter()
@@ -98,7 +115,8 @@ impl Zone {
     }
 
     /// The instant after `before_us` from which the offset is that of `after_us`.
-    pub(crate) fn change(self, mut before_us: i64, mut after_us: i64) -> i64 {
+    #[must_use]
+    pub fn change(self, mut before_us: i64, mut after_us: i64) -> i64 {
         let offset_us = self.offset_us(after_us);
         while after_us - before_us > 1 {
             let middle = before_us.midpoint(after_us);

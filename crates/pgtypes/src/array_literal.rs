@@ -1,14 +1,16 @@
 //! Reads the text of an array with one dimension, such as `{a,"b c",NULL}`.
 
-use crate::QueryError;
-use crate::error::within;
+use crate::error::{Error, fail};
 
 const ELEMENTS_MAX: usize = 65_535;
 
 /// The elements; `None` is NULL.
-pub(super) fn parse(text: &str) -> Result<Vec<Option<String>>, QueryError> {
+///
+/// # Errors
+/// If the text is malformed, or has too many elements.
+pub fn parse(text: &str) -> Result<Vec<Option<String>>, Error> {
     let malformed = || {
-        QueryError::sql(format!(
+        Error(format!(
             "expected an array with one dimension, such as {{a,\"b c\"}}, found {text:.60}"
         ))
     };
@@ -19,7 +21,11 @@ pub(super) fn parse(text: &str) -> Result<Vec<Option<String>>, QueryError> {
     while !rest.is_empty() {
         let (element, after) = element(rest).ok_or_else(malformed)?;
         elements.push(element);
-        within(elements.len(), ELEMENTS_MAX, "elements in an array")?;
+        if elements.len() > ELEMENTS_MAX {
+            return fail(format!(
+                "too complex: more than {ELEMENTS_MAX} elements in an array"
+            ));
+        }
         rest = match after.trim_ascii_start().strip_prefix(',') {
             Some(next) if !next.is_empty() => next.trim_ascii_start(),
             None if after.is_empty() => after,

@@ -1,0 +1,12 @@
+//! The operators and functions, by subject. A name that starts with `_` is a part of what the planner builds.
+//!
+//! A name that is listed has all of PostgreSQL's signatures for numbers, texts, dates and timestamps.
+
+mod json;
+mod numbers;
+mod texts;
+mod times;
+
+use crate::overloads::Entry;
+
+pub(crate) const ALL: [&[Entry]; 4] = [numbers::ALL, texts::ALL, times::ALL, json::ALL];

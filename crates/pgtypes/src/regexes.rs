@@ -1,0 +1,263 @@
+//! PostgreSQL's regular expressions, run by Rust's library.
+//!
+//! PostgreSQL takes the longest match, or the shortest if the first quantifier is lazy. The library
+//! takes the first in the order of the pattern. A text for which they differ is refused.
+
+use regex_automata::util::captures::Captures;
+use regex_automata::{Anchored, Input, MatchKind, meta};
+
+use crate::error::{Error, Result, fail};
+use crate::row::Row;
+
+const COMPILED_BYTES_MAX: usize = 4 << 20;
+const PATTERN_BYTES_MAX: usize = 32 << 10;
+
+/// Adds what a backslash and `next` mean. Returns whether that is supported.
+fn escape(next: char, is_in_class: bool, out: &mut String) -> bool {
+    match (next, is_in_class) {
+        ('d', _) => out.push_str("[0-9]"),
+        ('D', _) => out.push_str("[^0-9]"),
+        ('s' | 'S' | 'w' | 'W' | 'n' | 'r' | 't' | 'f', _) | ('A', false) => {
+            out.extend(['\\', next]);
+        }
+        ('y', false) => out.push_str(r"\b"),
+        ('Y', false) => out.push_str(r"\B"),
+        ('m', false) => out.push_str(r"\b{start}"),
+        ('M', false) => out.push_str(r"\b{end}"),
+        ('Z', false) => out.push('$'),
+        ('<' | '>', _) => out.push(next),
+        _ if next.is_ascii_punctuation() || next == ' ' => out.extend(['\\', next]),
+        _ => return false,
+    }
+    true
+}
+
+/// The pattern in the library's syntax, and whether it prefers the shortest match.
+pub(crate) fn translate(pattern: &str, flags: &str) -> Result<(String, bool)> {
+    let refused = |part: &str| {
+        fail(format!(
+            "{part} is not supported in the regular expression '{pattern:.60}'"
+        ))
+    };
+    if pattern.len() > PATTERN_BYTES_MAX {
+        return fail(format!(
+            "a regular expression has {} bytes, limit {PATTERN_BYTES_MAX}",
+            pattern.len()
+        ));
+    }
+    if let Some(flag) = flags.chars().find(|flag| !"icg".contains(*flag)) {
+        return refused(&format!("the flag {flag}"));
+    }
+    let (mut rest, ignores_case) = match pattern.strip_prefix("(?i)") {
+        Some(rest) => (rest, true),
+        None => (pattern, flags.trim_end_matches('g').ends_with('i')),
+    };
+    let mut out = String::from(if ignores_case { "(?i)" } else { "" });
+    // The start of the class that is open, and the preference of the first quantifier.
+    let (mut class, mut is_lazy, mut depth) = (None, None, 0_usize);
+    while let Some(character) = rest.chars().next() {
+        rest = &rest[character.len_utf8()..];
+        let is_first = class.is_some_and(|start: usize| matches!(&out[start..], "[" | "[^"));
+        match (character, class) {
+            ('\\', _) => {
+                let Some(next) = rest.chars().next() else {
+                    return refused("a backslash at the end");
+                };
+                rest = &rest[next.len_utf8()..];
+                if !escape(next, class.is_some(), &mut out) {
+                    return refused(&format!("\\{next}"));
+                }
+            }
+            ('[', Some(_)) if rest.starts_with([':', '.', '=']) => {
+                let (name, after) = rest.split_once(']').unwrap_or_default();
+                rest = after;
+                out.push_str(match name {
+                    ":digit:" => "0-9",
+                    ":alpha:" => r"\p{Alphabetic}",
+                    ":alnum:" => r"\p{Alphabetic}0-9",
+                    ":upper:" => r"\p{Uppercase}",
+                    ":lower:" => r"\p{Lowercase}",
+                    ":space:" => r"\s",
+                    ":xdigit:" => "0-9a-fA-F",
+                    _ => return refused(&format!("[{name}]")),
+                });
+            }
+            ('-', Some(_)) if rest.starts_with('-') => return refused("-- in a class"),
+            (']', Some(_)) if !is_first => {
+                class = None;
+                out.push(']');
+            }
+            ('[' | ']' | '&' | '~', Some(_)) => out.extend(['\\', character]),
+            (_, Some(_)) => out.push(character),
+            ('[', None) => {
+                class = Some(out.len());
+                out.push('[');
+            }
+            ('(', None) => {
+                depth += 1;
+                out.push('(');
+                if let Some(after) = rest.strip_prefix('?') {
+                    let Some(after) = after.strip_prefix(':') else {
+                        return refused("(?");
+                    };
+                    rest = after;
+                    out.push_str("?:");
+                }
+            }
+            ('{', None) if !rest.starts_with(|next: char| next.is_ascii_digit()) => {
+                out.push_str(r"\{");
+            }
+            ('*' | '+' | '?' | '{', None) => {
+                let bounds;
+                (bounds, rest) = rest.split_at(if character == '{' {
+                    rest.find('}').map_or(0, |at| at + 1)
+                } else {
+                    0
+                });
+                let lazy;
+                (lazy, rest) = rest.split_at(usize::from(rest.starts_with('?')));
+                if rest.starts_with(['*', '+', '?']) {
+                    return refused("a quantifier of a quantifier");
+                }
+                out.extend([character.encode_utf8(&mut [0; 4]), bounds, lazy]);
+                if character != '{' || bounds.contains(',') {
+                    is_lazy.get_or_insert(!lazy.is_empty());
+                }
+            }
+            ('.', None) => out.push_str("(?s:.)"),
+            _ => {
+                depth = depth.saturating_sub(usize::from(character == ')'));
+                if character == '|' && (depth == 0 || is_lazy.is_none()) {
+                    is_lazy = Some(false);
+                }
+                out.push(character);
+            }
+        }
+    }
+    Ok((out, is_lazy.unwrap_or(false)))
+}
+
+pub(crate) struct Regex {
+    source: (String, String),
+    first: meta::Regex,
+    /// It finds the ends of all matches.
+    all: meta::Regex,
+    is_lazy: bool,
+}
+
+impl Regex {
+    fn new(pattern: &str, flags: &str) -> Result<Self> {
+        let (translated, is_lazy) = translate(pattern, flags)?;
+        let build = |kind| {
+            let config = meta::Config::new()
+                .match_kind(kind)
+                .nfa_size_limit(Some(COMPILED_BYTES_MAX));
+            let built = meta::Builder::new()
+                .configure(config)
+                .build(&translated)
+                .ok();
+            built.ok_or_else(|| {
+                Error(format!(
+                    "the regular expression '{pattern:.60}' is not valid, or too large"
+                ))
+            })
+        };
+        Ok(Self {
+            source: (pattern.to_owned(), flags.to_owned()),
+            first: build(MatchKind::LeftmostFirst)?,
+            all: build(MatchKind::All)?,
+            is_lazy,
+        })
+    }
+
+    /// The next match that starts at `from` or later.
+    fn find(&self, text: &str, from: usize) -> Result<Option<Captures>> {
+        let mut found = self.first.create_captures();
+        self.first
+            .search_captures(&Input::new(text).range(from..), &mut found);
+        let Some(whole) = found.get_match() else {
+            return Ok(None);
+        };
+        let ending_by = |end| {
+            Input::new(text)
+                .range(whole.start()..end)
+                .anchored(Anchored::Yes)
+        };
+        let is_same = match self.is_lazy {
+            true => whole.is_empty() || !self.all.is_match(ending_by(whole.end() - 1)),
+            false => self
+                .all
+                .search_half(&ending_by(text.len()))
+                .is_some_and(|end| end.offset() == whole.end()),
+        };
+        if !is_same {
+            return fail(format!(
+                "the regular expression '{:.60}' has several matches at one place; put longer alternatives first, and do not mix greedy and lazy quantifiers",
+                self.source.0
+            ));
+        }
+        Ok(Some(found))
+    }
+}
+
+/// Calls `each` with the matches of the second argument in the first: all with the flag `g`, or else one.
+pub(crate) fn matches(row: &Row<'_>, flags: &str, mut each: impl FnMut(&Captures)) -> Result<()> {
+    /// Each search may read the rest of the text.
+    const STEPS_MAX: usize = 1 << 30;
+    let (text, pattern, mut last) = (row.text(0), row.text(1), row.regex.borrow_mut());
+    let regex = match last
+        .take()
+        .filter(|last| last.source.0 == pattern && last.source.1 == flags)
+    {
+        Some(regex) => last.insert(regex),
+        None => last.insert(Regex::new(pattern, flags)?),
+    };
+    let (mut from, mut steps) = (0, 0);
+    while from <= text.len()
+        && let Some(found) = regex.find(text, from)?
+        && let Some(whole) = found.get_match()
+    {
+        each(&found);
+        steps += text.len() - from;
+        if !flags.contains('g') {
+            break;
+        } else if steps > STEPS_MAX {
+            return fail(format!(
+                "a text of {} bytes has too many matches",
+                text.len()
+            ));
+        }
+        let next = text[whole.end()..].chars().next().map_or(1, char::len_utf8);
+        from = whole.end() + if whole.is_empty() { next } else { 0 };
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_pattern_is_refused_or_runs_and_escaped_texts_match_themselves() {
+        let mut random = fastrand::Rng::with_seed(1);
+        let pieces = Vec::from_iter(r"ab1ü\[]^-(){}?*+|.:,&<".chars());
+        for _ in 0..3_000 {
+            let text =
+                String::from_iter((0..random.usize(..7)).filter_map(|_| random.choice(&pieces)));
+            drop(Regex::new(&text, "").and_then(|regex| regex.find("aüb", 0)));
+            let escaped = text.chars().flat_map(|one| {
+                one.is_ascii_punctuation()
+                    .then_some('\\')
+                    .into_iter()
+                    .chain([one])
+            });
+            let found = Regex::new(&String::from_iter(escaped), "")
+                .unwrap()
+                .find(&text, 0);
+            assert_eq!(
+                found.unwrap().unwrap().get_match().unwrap().len(),
+                text.len()
+            );
+        }
+    }
+}

@@ -1,0 +1,286 @@
+//! Operators and scalar functions.
+
+use arrow::datatypes::{DataType, TimeUnit};
+use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::{Result, not_impl_err, plan_datafusion_err, plan_err};
+use datafusion::execution::FunctionRegistry as _;
+use datafusion::logical_expr::{Expr, ExprSchemable as _, Operator, binary_expr, cast, lit, when};
+use watershed_pgtypes::{Function, Type};
+
+use super::comparisons::comparison;
+use super::operands::null;
+use super::{SUBSCRIPT, Typed, Typing, arrays};
+use crate::functions::postgres::Call;
+use crate::functions::{self, JSON_GET};
+
+/// The functions that take any types.
+const GENERIC: [&str; 6] = [
+    "coalesce",
+    "nullif",
+    "greatest",
+    "least",
+    "concat",
+    "concat_ws",
+];
+
+/// Whether [`Typing::call`] plans the function.
+pub(in crate::postgres) fn has_function(name: &str) -> bool {
+    !name.starts_with('_')
+        && (Function::exists(name) || GENERIC.contains(&name) || arrays::FUNCTIONS.contains(&name))
+}
+
+/// A function of DataFusion, or one of ours.
+pub(super) fn engine(name: &str, arguments: Vec<Expr>) -> Result<Expr> {
+    Ok(functions::registry().udf(name)?.call(arguments))
+}
+
+fn engine_operator(name: &str) -> Option<Operator> {
+    use Operator::*;
+    let all = [
+        Plus,
+        Minus,
+        Multiply,
+        Divide,
+        Modulo,
+        StringConcat,
+        BitwiseAnd,
+        BitwiseOr,
+        BitwiseShiftLeft,
+        BitwiseShiftRight,
+        LikeMatch,
+        ILikeMatch,
+        NotLikeMatch,
+        NotILikeMatch,
+    ];
+    let found = all
+        .into_iter()
+        .find(|operator| operator.to_string() == name);
+    found.or(matches!(name, "#" | "XOR").then_some(BitwiseXor))
+}
+
+impl Typing<'_> {
+    pub(super) fn operator(self, name: &str, left: Typed, right: Typed) -> Result<Expr> {
+        use Type::{Array, Bytea, Jsonb, Text, Unknown};
+        if let Some(operator) = comparison(name) {
+            return self.compare(operator, left, right);
+        }
+        match (name, left.kind, right.kind) {
+            ("||" | "@>" | "<@" | "&&", Array(_), _) | ("||" | "@>" | "<@" | "&&", _, Array(_)) => {
+                self.of_arrays(name, vec![left, right])
+            }
+            ("||", Jsonb | Bytea, Jsonb | Bytea | Unknown) | ("||", Unknown, Jsonb | Bytea) => {
+                not_impl_err!("|| of jsonb or bytea")
+            }
+            ("||", ..) => Ok(binary_expr(
+                self.cast(left, Text)?,
+                Operator::StringConcat,
+                self.cast(right, Text)?,
+            )),
+            ("~" | "~*" | "!~" | "!~*", ..) => {
+                let flags = lit(if name.ends_with('*') { "i" } else { "" });
+                let pattern =
+                    self.part("_regex", [(self.cast(right, Text)?, Text), (flags, Text)])?;
+                let operator = if name.starts_with('!') {
+                    Operator::RegexNotMatch
+                } else {
+                    Operator::RegexMatch
+                };
+                Ok(binary_expr(self.cast(left, Text)?, operator, pattern))
+            }
+            // For such a key, `json_get` has the same value, and files have columns and indexes for it.
+            ("->>", Text, Text | Unknown)
+                if right
+                    .text()
+                    .is_some_and(|key| !key.contains('.') && key.parse::<usize>().is_err()) =>
+            {
+                Ok(JSON_GET.call(vec![left.expr, right.expr]))
+            }
+            ("->" | "->>", Text, Text | Unknown)
+                if right.text().is_some_and(|key| key.starts_with("$.")) =>
+            {
+                engine("json_extract", vec![left.expr, right.expr])
+            }
+            _ => self.call(name, vec![left, right]),
+        }
+    }
+
+    pub(super) fn call(self, name: &str, mut arguments: Vec<Typed>) -> Result<Expr> {
+        if GENERIC.contains(&name) {
+            return self.generic(name, arguments);
+        } else if arrays::FUNCTIONS.contains(&name) {
+            return self.of_arrays(name, arguments);
+        }
+        if name == "array_to_string"
+            && arguments.first().is_some_and(
+                |all| matches!(all.kind, Type::Array(element) if *element != Type::Bool),
+            )
+        {
+            let texts = self.cast(arguments.remove(0), Type::Text.array())?;
+            arguments.insert(0, Typed::new(texts, Type::Text.array()));
+        }
+        // With NULL for these, PostgreSQL has a value.
+        let may_be_null = |one: &Typed| {
+            one.constant()
+                .is_none_or(datafusion::common::ScalarValue::is_null)
+                && !matches!(one.expr, Expr::Placeholder(_))
+        };
+        if arguments
+            .iter()
+            .skip(if name == "string_to_array" { 1 } else { 2 })
+            .any(may_be_null)
+            && matches!(name, "string_to_array" | "array_to_string")
+        {
+            return not_impl_err!(
+                "{name} with a delimiter or a text for NULL that is no constant text"
+            );
+        }
+        let has_percent =
+            |pattern: &Typed| pattern.text().is_some_and(|pattern| pattern.contains('%'));
+        let types = Vec::from_iter(arguments.iter().map(|one| one.kind));
+        let function = Function::resolve(name, &types)
+            .filter(|_| !(name.starts_with("to_") && arguments.iter().skip(1).any(has_percent)));
+        let Some(function) = function else {
+            return self.of_our_dialect(name, arguments);
+        };
+        let arguments = arguments
+            .into_iter()
+            .zip(function.arguments())
+            .map(|(one, kind)| self.cast(one, *kind));
+        let mut arguments = arguments.collect::<Result<Vec<_>>>()?;
+        Ok(match engine_operator(name) {
+            _ if !function.is_of_engine() => Call::new(function, self.planner.zone).with(arguments),
+            Some(operator) => binary_expr(arguments.remove(0), operator, arguments.remove(0)),
+            None => {
+                let call = engine(name, arguments)?;
+                self.cast(self.typed(call)?, function.result())?
+            }
+        })
+    }
+
+    /// A call for which PostgreSQL has no function.
+    fn of_our_dialect(self, name: &str, arguments: Vec<Typed>) -> Result<Expr> {
+        let types = Vec::from_iter(arguments.iter().map(|one| one.kind.name())).join(", ");
+        let missing = || plan_datafusion_err!("no function {name} for ({types}); add casts");
+        // PostgreSQL has functions for these that we lack.
+        let is_special = |one: &Typed| {
+            matches!(
+                one.kind,
+                Type::Bytea | Type::Json | Type::Jsonb | Type::Array(_)
+            )
+        };
+        if arguments.iter().any(is_special) {
+            return Err(missing());
+        }
+        let mut arguments = self.all_plain(arguments)?;
+        match (engine_operator(name), arguments.len()) {
+            (Some(operator), 2) => Ok(binary_expr(
+                arguments.remove(0),
+                operator,
+                arguments.remove(0),
+            )),
+            _ => self.in_zone(engine(name, arguments).map_err(|_unknown| missing())?),
+        }
+    }
+
+    /// Lets DataFusion's functions of calendars use the session's zone.
+    fn in_zone(self, mut call: Expr) -> Result<Expr> {
+        let result = call.get_type(self.schema);
+        let (Expr::ScalarFunction(inner), Ok(result)) = (&mut call, result) else {
+            return Ok(call);
+        };
+        if self.planner.zone == Default::default()
+            || !["time_bucket", "to_char", "date_trunc", "date_part"].contains(&inner.name())
+        {
+            return self.of_plain(call);
+        }
+        let zoned = DataType::Timestamp(
+            TimeUnit::Microsecond,
+            Some(self.planner.zone.arrow_name().into()),
+        );
+        for time in &mut inner.args {
+            if Type::of(&time.get_type(self.schema)?) == Type::Timestamptz {
+                *time = cast(std::mem::take(time), zoned.clone());
+            }
+        }
+        Ok(if Type::of(&result) == Type::Timestamptz {
+            cast(call, result)
+        } else {
+            call
+        })
+    }
+
+    fn generic(self, name: &str, arguments: Vec<Typed>) -> Result<Expr> {
+        let mut arguments = match (name, arguments.len()) {
+            (_, 0) | ("nullif", 1 | 3..) => {
+                return plan_err!("{name} does not take {} arguments", arguments.len());
+            }
+            _ => arguments,
+        };
+        if name == "nullif" {
+            let (value, other) = (arguments.remove(0), arguments.remove(0));
+            let kind = match value.kind.shared_with(other.kind) {
+                Some(shared)
+                    if value.kind == Type::Unknown
+                        || value.kind <= Type::Numeric && shared >= Type::Numeric =>
+                {
+                    shared
+                }
+                Some(Type::Interval) => Type::Interval,
+                _ => value.kind,
+            };
+            let is_equal = self.compare(Operator::Eq, self.again(&value)?, other)?;
+            return when(is_equal, null(kind)?).otherwise(self.cast(value, kind)?);
+        }
+        if name.starts_with("concat") {
+            let texts = arguments.into_iter().map(|one| match one.kind {
+                Type::Bool => self.part("_sent", [(one.expr, Type::Bool)]),
+                _ => self.cast(one, Type::Text),
+            });
+            return engine(name, texts.collect::<Result<_>>()?);
+        }
+        match self.unified(arguments)? {
+            (all, Some(kind))
+                if name != "coalesce"
+                    && (kind.has_key() || matches!(kind, Type::Float4 | Type::Float8)) =>
+            {
+                self.extreme(
+                    if name == "least" {
+                        Operator::Lt
+                    } else {
+                        Operator::Gt
+                    },
+                    all,
+                    kind,
+                )
+            }
+            (all, _) => engine(name, all),
+        }
+    }
+
+    /// The first of the values that no other one beats.
+    fn extreme(self, beats: Operator, mut all: Vec<Expr>, kind: Type) -> Result<Expr> {
+        if all.len() == 1 {
+            return Ok(all.remove(0));
+        }
+        let later = self.extreme(beats, all.split_off(all.len() / 2), kind)?;
+        let first = self.extreme(beats, all, kind)?;
+        let again = |value| {
+            Ok::<_, datafusion::error::DataFusionError>(Typed::new(self.copy(value)?, kind))
+        };
+        let is_beaten = self.compare(beats, again(&later)?, again(&first)?)?;
+        when(is_beaten.or(self.copy(&first)?.is_null()), later).otherwise(first)
+    }
+
+    /// An expression that DataFusion has planned without regard to types.
+    pub(super) fn planned(self, name: &str, expr: Expr) -> Result<Expr> {
+        match expr {
+            Expr::AggregateFunction(_) | Expr::WindowFunction(_) => self.aggregate(name, expr),
+            Expr::ScalarFunction(call) if name == SUBSCRIPT => self.subscript(call),
+            Expr::ScalarFunction(_) | Expr::Cast(_) | Expr::TryCast(_) => {
+                let plain = |part| Ok(Transformed::yes(self.plain(self.typed(part)?)?));
+                self.in_zone(expr.map_children(plain)?.data)
+            }
+            other => self.condition(other),
+        }
+    }
+}
