@@ -171,7 +171,7 @@ const LAYERS: &[Layer] = &[
         "protocols",
         &[
             "schema", "memory", "sources", "streams", "client", "access", "service", "promql",
-            "series", "panels",
+            "series", "panels", "pgtypes",
         ],
         &["tonic", "axum", "opentelemetry-proto"],
     ),

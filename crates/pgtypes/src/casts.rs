@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use crate::error::{Result, fail, invalid, out_of_range};
+use crate::numeric::whole;
 use crate::row::{Body, Row, Value, ok};
 use crate::time::{self, DAY_US, Interval, Written};
 use crate::{Numeric, Type, json, print};
@@ -39,18 +40,11 @@ pub(crate) fn between(from: Type, to: Type) -> Option<Body> {
             |row| ok(row.int(0))
         }
         (Date | Timestamp | Timestamptz, Date | Timestamp | Timestamptz)
-        | (Timestamp | Timestamptz, Time) => |row| of_local(row, time::local(row, 0), None),
+        | (Timestamp | Timestamptz, Time) => |row| of_local(row, row.local(0), None),
         (Time, Type::Interval) => |row| ok(Interval::of_us(row.int(0))),
         (Type::Interval, Time) => |row| ok(row.interval(0).us.rem_euclid(DAY_US)),
         _ => return None,
     })
-}
-
-#[expect(clippy::cast_possible_truncation, reason = "it is within the range")]
-pub(crate) fn whole(value: f64) -> Result<i64> {
-    let fits = (i64::MIN as f64..-(i64::MIN as f64)).contains(&value);
-    fits.then_some(value as i64)
-        .ok_or_else(|| out_of_range("an integer"))
 }
 
 /// A float with the precision of its type.

@@ -15,6 +15,13 @@ const DIGITS_MAX: i32 = 1_000;
 /// The significant digits of a result that is not exact, at least.
 const SIGNIFICANT: i32 = 16;
 
+#[expect(clippy::cast_possible_truncation, reason = "it is within the range")]
+pub(crate) fn whole(value: f64) -> Result<i64> {
+    let fits = (i64::MIN as f64..-(i64::MIN as f64)).contains(&value);
+    fits.then_some(value as i64)
+        .ok_or_else(|| out_of_range("an integer"))
+}
+
 /// `units` / 10^`scale`.
 #[derive(Clone, Debug, Default)]
 pub struct Numeric {
@@ -60,7 +67,7 @@ fn too_long() -> Error {
 }
 
 impl Numeric {
-    /// A negative scale stands for zeros before the point.
+    /// A negative scale means zeros before the point.
     pub(crate) fn new(units: impl Into<BigInt>, scale: i32) -> Result<Self> {
         let units: BigInt = units.into();
         let bits_max = u64::try_from(DIGITS_MAX.saturating_add(scale)).unwrap_or(0) * 3_322 / 1_000;

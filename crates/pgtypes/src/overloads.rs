@@ -12,10 +12,7 @@ use crate::row::{self, Body, Session};
 use crate::types::PLAIN;
 use crate::{Type, casts, functions};
 
-/// The names of a function, its signatures, and its body unless the engine's function is right.
-pub(crate) type Entry = (&'static str, &'static str, Option<Body>);
-
-/// In a signature, such a name stands for each of its types in turn.
+/// In a signature, such a name means each of its types in turn.
 const FAMILIES: [(&str, &[&str]); 4] = [
     ("$int", &["int2", "int4", "int8"]),
     ("$float", &["float4", "float8"]),

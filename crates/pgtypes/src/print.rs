@@ -42,7 +42,7 @@ pub fn float<F: Into<f64> + Display + LowerExp + FromStr + Copy>(out: &mut Vec<u
             .zip(text.find('e'))
             .map_or(0, |(dot, end)| end - dot - 1)
     };
-    // Only such a value can lie halfway between two texts, or have a text that lies halfway to the next
+    // Only such a value can be halfway between two texts, or have a text that is halfway to the next
     // float. PostgreSQL takes the even text, and none that is halfway.
     let may_tie =
         (wide * f64::from(1 << 30)).fract() == 0.0 && (decimals(&text) > 5 || wide.abs() > 1e6);

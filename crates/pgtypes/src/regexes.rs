@@ -7,7 +7,6 @@ use regex_automata::util::captures::Captures;
 use regex_automata::{Anchored, Input, MatchKind, meta};
 
 use crate::error::{Error, Result, fail};
-use crate::row::Row;
 
 const COMPILED_BYTES_MAX: usize = 4 << 20;
 const PATTERN_BYTES_MAX: usize = 32 << 10;
@@ -200,11 +199,15 @@ impl Regex {
     }
 }
 
-/// Calls `each` with the matches of the second argument in the first: all with the flag `g`, or else one.
-pub(crate) fn matches(row: &Row<'_>, flags: &str, mut each: impl FnMut(&Captures)) -> Result<()> {
+/// Calls `each` with all matches if there is the flag `g`, or else with one. `last` keeps the compiled pattern.
+pub(crate) fn matches(
+    text: &str,
+    (pattern, flags): (&str, &str),
+    last: &mut Option<Regex>,
+    mut each: impl FnMut(&Captures),
+) -> Result<()> {
     /// Each search may read the rest of the text.
     const STEPS_MAX: usize = 1 << 30;
-    let (text, pattern, mut last) = (row.text(0), row.text(1), row.regex.borrow_mut());
     let regex = match last
         .take()
         .filter(|last| last.source.0 == pattern && last.source.1 == flags)

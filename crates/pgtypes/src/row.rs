@@ -11,9 +11,10 @@ use arrow::array::{
 use arrow::buffer::{NullBuffer, OffsetBuffer, ScalarBuffer};
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{DataType, Field, Float64Type, Int64Type, i256};
+use regex_automata::util::captures::Captures;
 
 use crate::error::{Error, Result, fail, out_of_range};
-use crate::regexes::Regex;
+use crate::regexes::{self, Regex};
 use crate::time::{self, Interval};
 use crate::types::SUMMAND_SCALE;
 use crate::zone::Zone;
@@ -148,7 +149,7 @@ pub(crate) struct Row<'a> {
     pub(crate) zone: Zone,
     /// The last patterns and the last zone, which are mostly constants.
     pub(crate) format: RefCell<time::to_char::Parsed<'a>>,
-    pub(crate) regex: RefCell<Option<Regex>>,
+    regex: RefCell<Option<Regex>>,
     named_zone: RefCell<Option<(&'a str, Zone)>>,
 }
 
@@ -233,6 +234,24 @@ impl<'a> Row<'a> {
             ));
         };
         Ok(last.insert((name, zone)).1)
+    }
+
+    /// The local time of an argument that is a date or a timestamp.
+    pub(crate) fn local(&self, index: usize) -> i64 {
+        match self.types[index] {
+            Type::Date => self.int(index).saturating_mul(time::DAY_US),
+            _ => self.zone_of(index).local(self.int(index)),
+        }
+    }
+
+    /// Calls `each` with the matches of the second argument in the first.
+    pub(crate) fn matches(&self, flags: &str, each: impl FnMut(&Captures)) -> Result<()> {
+        regexes::matches(
+            self.text(0),
+            (self.text(1), flags),
+            &mut self.regex.borrow_mut(),
+            each,
+        )
     }
 
     /// The zone in which an argument has its calendar.

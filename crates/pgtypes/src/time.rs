@@ -1,18 +1,18 @@
 //! Dates and times: their texts and their calendar. Dates are days, and times microseconds, since 1970.
 
-pub(crate) mod fields;
 mod interval;
 pub(crate) mod to_char;
+mod unit;
 
 use std::ops::RangeInclusive;
 
 use chrono::{DateTime, Months, NaiveDate, NaiveDateTime};
 
 pub(crate) use interval::Interval;
+pub(crate) use unit::Unit;
 
 use crate::Type;
 use crate::error::{Result, out_of_range};
-use crate::row::Row;
 use crate::zone::Zone;
 
 pub(crate) const SECOND_US: i64 = 1_000_000;
@@ -22,14 +22,6 @@ pub(crate) const DAY_US: i64 = 24 * HOUR_US;
 /// From PostgreSQL's first day to about the year 260 000.
 pub(crate) const DAYS: RangeInclusive<i64> = -2_440_588..=94_000_000;
 pub(crate) const MICROSECONDS: RangeInclusive<i64> = *DAYS.start() * DAY_US..=*DAYS.end() * DAY_US;
-
-/// The local time of an argument that is a date or a timestamp.
-pub(crate) fn local(row: &Row<'_>, index: usize) -> i64 {
-    match row.types[index] {
-        Type::Date => row.int(index).saturating_mul(DAY_US),
-        _ => row.zone_of(index).local(row.int(index)),
-    }
-}
 
 pub(crate) fn calendar(local_us: i64) -> Result<NaiveDateTime> {
     let time = DateTime::from_timestamp_micros(local_us).map(|time| time.naive_utc());
@@ -92,7 +84,7 @@ fn clock(rest: &mut &str) -> Option<i64> {
             let fraction;
             (fraction, *rest) =
                 rest.split_at(1 + digits.bytes().take_while(u8::is_ascii_digit).count());
-            us += crate::casts::whole((fraction.parse::<f64>().ok()? * 1e6).round_ties_even())
+            us += crate::numeric::whole((fraction.parse::<f64>().ok()? * 1e6).round_ties_even())
                 .ok()?;
         }
     }

@@ -9,33 +9,13 @@ use std::sync::Arc;
 use foldhash::fast::RandomState;
 use watershed_promql::{FIRST_REPORT_MS, Histogram, Labels, NAME, STALE_BITS, Samples, Series};
 
+use crate::piece::{Origin, Piece};
 use crate::replicas;
 use crate::writers::{self, LIVE_MAX, Total};
 
 /// The most warnings that are kept.
 const WARNINGS_MAX: usize = 10;
 const ADVICE: &str = "give each its own service.instance.id, or add otel.scope.name or a resource attribute to the setting promql.resource_labels";
-
-/// The source of some samples.
-#[derive(Clone, Debug, Default)]
-pub struct Origin {
-    pub(crate) sender: u64,
-    pub(crate) replica: Option<Arc<str>>,
-    /// Whether they are running totals of OpenTelemetry, and whether those never fall.
-    pub(crate) is_total: bool,
-    pub(crate) is_rising: bool,
-    pub(crate) is_of_sdk: bool,
-    pub(crate) is_verbatim: bool,
-    pub(crate) started_us: Option<i64>,
-    /// The times of deltas, each with its start.
-    pub(crate) starts_ms: Arc<[(i64, i64)]>,
-}
-
-#[derive(Debug)]
-pub(crate) struct Piece {
-    pub(crate) series: Series,
-    pub(crate) origin: Origin,
-}
 
 /// Series in the making.
 #[derive(Debug, Default)]
@@ -45,25 +25,6 @@ pub struct Merger {
     positions: HashMap<Labels, usize, RandomState>,
     series: Vec<Vec<Piece>>,
     warnings: BTreeSet<String>,
-}
-
-impl Piece {
-    fn times(&self) -> impl Iterator<Item = i64> {
-        self.series
-            .floats
-            .times
-            .iter()
-            .chain(&*self.series.histograms.times)
-            .copied()
-    }
-
-    fn is_end(&self) -> bool {
-        self.series
-            .floats
-            .values
-            .first()
-            .is_some_and(|value| value.to_bits() == STALE_BITS)
-    }
 }
 
 impl Merger {
@@ -284,7 +245,7 @@ impl Merger {
         };
         if has_conflict && !is_verbatim || is_rising && started_us.is_some() && falls() {
             let name = series.labels.get(NAME);
-            self.warn(format!("{name}: points with the same labels and start time contradict each other, so they may be of several writers that cannot be told apart; {ADVICE}"));
+            self.warn(format!("{name}: points with the same labels and start time contradict each other, so they may be of several writers that cannot be distinguished; {ADVICE}"));
         }
         series
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use watershed_promql::{FIRST_REPORT_MS, STALE_BITS};
 
-use crate::merge::Piece;
+use crate::piece::Piece;
 use crate::writers::retain;
 
 pub(crate) fn choose(pieces: &mut [Piece]) {

@@ -165,5 +165,5 @@ async fn rule_shows_the_warning_of_its_query() {
     ))
     .await;
     let rule = node.rule("Full", |rule| !rule.warnings.is_empty()).await;
-    assert_contains(&rule.warnings[0], "cannot be told apart");
+    assert_contains(&rule.warnings[0], "cannot be distinguished");
 }

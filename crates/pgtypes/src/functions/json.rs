@@ -1,9 +1,9 @@
 //! Operators and functions of JSON. A text, such as one of our columns, has no members if it is no JSON.
 
+use super::Entry;
 use crate::Type;
 use crate::error::{Result, fail};
 use crate::json::{self, Json};
-use crate::overloads::Entry;
 use crate::row::{Row, Value, ok};
 
 /// The most comparisons of one `@>`.

@@ -1,9 +1,10 @@
 //! Arithmetic, rounding, and the parts of aggregates of numbers.
 
-use crate::casts::{fitted, whole};
+use super::Entry;
+use crate::casts::fitted;
 use crate::error::{Result, division_by_zero, fail, out_of_range};
 use crate::numeric::Rounding::{self, Down, Nearest, ToZero, Up};
-use crate::overloads::Entry;
+use crate::numeric::whole;
 use crate::row::{Row, Value, ok};
 use crate::{Numeric, Type};
 

@@ -6,8 +6,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use regex_automata::util::captures::Captures;
 
+use super::Entry;
 use crate::error::{Result, fail, invalid};
-use crate::overloads::Entry;
 use crate::row::{Row, Value, ok};
 use crate::{array_literal, print, regexes};
 
@@ -57,7 +57,7 @@ pub(super) const ALL: &[Entry] = &[
     ("regexp_replace", "text text text -> text; text text text text -> text", Some(regexp_replace)),
     ("regexp_count", "text text -> int4", Some(|row| {
         let mut count = 0;
-        regexes::matches(row, "g", |_| count += 1)?;
+        row.matches("g", |_| count += 1)?;
         ok(count)
     })),
     ("regexp_count regexp_instr", "text text int4 -> int4; text text int4 text -> int4", Some(no_positions)),
@@ -166,7 +166,7 @@ fn one_match<'a>(row: &Row<'a>) -> Result<&'a str> {
 /// The groups of the first match, or all of it if the pattern has none.
 fn groups<'a>(row: &Row<'a>, flags: &str) -> Result<Option<Vec<Option<Cow<'a, str>>>>> {
     let mut all = None;
-    regexes::matches(row, flags, |found| {
+    row.matches(flags, |found| {
         let spans = found.iter().skip(usize::from(found.group_len() > 1));
         all = Some(
             spans
@@ -179,7 +179,7 @@ fn groups<'a>(row: &Row<'a>, flags: &str) -> Result<Option<Vec<Option<Cow<'a, st
 
 fn regexp_replace<'a>(row: &Row<'a>) -> Result<Value<'a>> {
     let (text, mut out, mut copied) = (row.text(0), String::new(), 0);
-    regexes::matches(row, row.optional_text(3), |found: &Captures| {
+    row.matches(row.optional_text(3), |found: &Captures| {
         let group = |number| {
             found
                 .get_group(number)

@@ -1,10 +1,11 @@
 //! Operators and functions of dates, times and intervals.
 
-use crate::casts::whole;
+use super::Entry;
+use super::fields;
 use crate::error::{Result, division_by_zero, fail, out_of_range};
-use crate::overloads::Entry;
+use crate::numeric::whole;
 use crate::row::{Row, Value, ok};
-use crate::time::{self, DAY_US, HOUR_US, Interval, MINUTE_US, SECOND_US, fields, to_char};
+use crate::time::{self, DAY_US, HOUR_US, Interval, MINUTE_US, SECOND_US, Unit, to_char};
 use crate::zone::Zone;
 use crate::{Type, print};
 
@@ -17,8 +18,8 @@ const LENGTH_BIAS: i128 = 1 << 80;
 pub(super) const ALL: &[Entry] = &[
     ("+", "date int4 -> date; int4 date -> date", Some(|row| ok(row.int(0) + row.int(1)))),
     ("-", "date int4 -> date; date date -> int4", Some(|row| ok(row.int(0) - row.int(1)))),
-    ("+", "date time -> timestamp", Some(|row| ok(time::local(row, 0).saturating_add(row.int(1))))),
-    ("+", "time date -> timestamp", Some(|row| ok(time::local(row, 1).saturating_add(row.int(0))))),
+    ("+", "date time -> timestamp", Some(|row| ok(row.local(0).saturating_add(row.int(1))))),
+    ("+", "time date -> timestamp", Some(|row| ok(row.local(1).saturating_add(row.int(0))))),
     ("+", "$stamp interval -> $stamp; date interval -> timestamp; time interval -> time", Some(|row| moved(row, 0, row.interval(1)))),
     ("+", "interval $stamp -> $stamp; interval date -> timestamp; interval time -> time", Some(|row| moved(row, 1, row.interval(0)))),
     ("-", "$stamp interval -> $stamp; date interval -> timestamp; time interval -> time", Some(|row| moved(row, 0, row.interval(1).negated()?))),
@@ -36,7 +37,7 @@ pub(super) const ALL: &[Entry] = &[
     ("extract", "text $stamp -> numeric; text date -> numeric; text time -> numeric; text interval -> numeric", Some(fields::extract)),
     ("date_part", "text $stamp -> float8; text time -> float8; text interval -> float8", Some(fields::extract)),
     ("date_part", "text date -> float8", Some(|row| match row.text(0).to_ascii_lowercase().as_str() {
-        name if fields::Unit::named(name).is_some_and(|unit| unit < fields::Unit::Day) => ok(0.0),
+        name if Unit::named(name).is_some_and(|unit| unit < Unit::Day) => ok(0.0),
         _ => fields::extract(row),
     })),
     ("date_trunc", "text $stamp -> $stamp; text timestamptz text -> timestamptz; text interval -> interval", Some(fields::truncate)),
@@ -50,7 +51,7 @@ pub(super) const ALL: &[Entry] = &[
     })),
     ("to_timestamp", "text text -> timestamptz", Some(|row| ok(row.zone.instant(formatted(row)?)))),
     ("to_date", "text text -> date", Some(|row| ok(formatted(row)?.div_euclid(DAY_US)))),
-    ("to_char", "$stamp text -> text", Some(|row| ok(to_char::format(&mut row.format.borrow_mut(), row.text(1), time::local(row, 0), row.zone_of(0).offset_us(row.int(0)))?))),
+    ("to_char", "$stamp text -> text", Some(|row| ok(to_char::format(&mut row.format.borrow_mut(), row.text(1), row.local(0), row.zone_of(0).offset_us(row.int(0)))?))),
     ("to_char", "interval text -> text; float8 text -> text", Some(|_| fail("to_char is supported only for dates and timestamps"))),
     ("make_date", "int4 int4 int4 -> date", Some(|row| ok(time::day(row.int(0), row.int(1), row.int(2)).ok_or_else(|| out_of_range("date"))?))),
     ("make_time", "int4 int4 float8 -> time", Some(|row| {
@@ -86,7 +87,7 @@ pub(super) const ALL: &[Entry] = &[
 fn moved<'a>(row: &Row<'a>, index: usize, interval: Interval) -> Result<Value<'a>> {
     ok(match row.types[index] {
         Type::Time => (row.int(index) + interval.us % DAY_US).rem_euclid(DAY_US),
-        Type::Date => time::plus(time::local(row, index), interval, Zone::UTC)?,
+        Type::Date => time::plus(row.local(index), interval, Zone::UTC)?,
         _ => time::plus(row.int(index), interval, row.zone_of(index))?,
     })
 }

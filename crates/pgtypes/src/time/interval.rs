@@ -2,10 +2,10 @@
 
 use arrow::datatypes::IntervalMonthDayNano;
 
-use super::fields::Unit;
+use super::Unit;
 use super::{DAY_US, SECOND_US, clock};
-use crate::casts::whole;
 use crate::error::{Error, Result, out_of_range};
+use crate::numeric::whole;
 
 /// The longest text that is read.
 const TEXT_BYTES_MAX: usize = 256;

@@ -154,7 +154,7 @@ async fn no_label_or_scope_is_overwritten_silently() {
     assert_contains(&warnings(&node, "level", 100).await, "otel.scope.name");
     assert_contains(
         &warnings(&node, "rate(forked_total[5m])", 200).await,
-        "cannot be told apart",
+        "cannot be distinguished",
     );
 }
 

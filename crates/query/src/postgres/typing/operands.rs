@@ -88,7 +88,7 @@ impl Typing<'_> {
         Ok(value.with(self.copy(&value.expr)?))
     }
 
-    /// An expression in the Arrow type that stands for its type.
+    /// An expression in the Arrow type that represents its type.
     pub(super) fn value(self, expr: Expr) -> Result<Expr> {
         let typed = self.typed(expr)?;
         let kind = typed.kind;

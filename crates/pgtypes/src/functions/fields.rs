@@ -2,63 +2,11 @@
 
 use chrono::Datelike as _;
 
-use super::{DAY_US, HOUR_US, Interval, MINUTE_US, SECOND_US, calendar, day, local};
 use crate::error::{Error, Result, out_of_range};
 use crate::row::{Row, Value, ok};
+use crate::time::Unit::{self, *};
+use crate::time::{DAY_US, HOUR_US, Interval, MINUTE_US, SECOND_US, calendar, day};
 use crate::{Numeric, Type};
-
-use Unit::*;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Unit {
-    Microsecond,
-    Millisecond,
-    Second,
-    Minute,
-    Hour,
-    Day,
-    Week,
-    Month,
-    Quarter,
-    Year,
-    Decade,
-    Century,
-    Millennium,
-}
-
-impl Unit {
-    /// By its name in lower case.
-    pub(crate) fn named(name: &str) -> Option<Self> {
-        Some(match name {
-            "microsecond" | "microseconds" | "us" | "usec" | "usecs" => Microsecond,
-            "millisecond" | "milliseconds" | "ms" | "msec" | "msecs" => Millisecond,
-            "second" | "seconds" | "s" | "sec" | "secs" => Second,
-            "minute" | "minutes" | "m" | "min" | "mins" => Minute,
-            "hour" | "hours" | "h" | "hr" | "hrs" => Hour,
-            "day" | "days" | "d" => Day,
-            "week" | "weeks" | "w" => Week,
-            "month" | "months" | "mon" | "mons" => Month,
-            "quarter" | "qtr" => Quarter,
-            "year" | "years" | "y" | "yr" | "yrs" => Year,
-            "decade" | "decades" => Decade,
-            "century" | "centuries" => Century,
-            "millennium" | "millennia" => Millennium,
-            _ => return None,
-        })
-    }
-
-    pub(crate) fn microseconds(self) -> Option<i64> {
-        [1, 1_000, SECOND_US, MINUTE_US, HOUR_US, DAY_US]
-            .get(self as usize)
-            .copied()
-    }
-
-    pub(crate) fn months(self) -> Option<i64> {
-        [1, 3, 12, 120, 1_200, 12_000]
-            .get((self as usize).checked_sub(Month as usize)?)
-            .copied()
-    }
-}
 
 fn unknown(row: &Row<'_>) -> Error {
     Error(format!(
@@ -91,7 +39,7 @@ pub(crate) fn extract<'a>(row: &Row<'a>) -> Result<Value<'a>> {
         let unit = Unit::named(name);
         let of_day = || match kind {
             Type::Interval => row.interval(1).us,
-            _ => local(row, 1).rem_euclid(DAY_US),
+            _ => row.local(1).rem_euclid(DAY_US),
         };
         match (unit, name, kind) {
             (_, "epoch", Type::Interval) => {
@@ -114,7 +62,7 @@ pub(crate) fn extract<'a>(row: &Row<'a>) -> Result<Value<'a>> {
                 whole(of_interval(unit, row.interval(1)).ok_or_else(|| unknown(row))?)
             }
             _ => whole(
-                of_date(unit, name, calendar(local(row, 1))?.date()).ok_or_else(|| unknown(row))?,
+                of_date(unit, name, calendar(row.local(1))?.date()).ok_or_else(|| unknown(row))?,
             ),
         }
     })
