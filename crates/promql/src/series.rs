@@ -36,7 +36,9 @@ pub struct Series {
     pub histograms: Samples<Histogram>,
     /// Whether each sample is the change since the one before, and not a running total.
     pub is_delta: bool,
-    /// The same samples by writer, if their start times change its rates.
+    /// When its running total was zero, if it has one writer and no sample since is missing.
+    pub started_ms: Option<i64>,
+    /// The same samples by writer, if it has several or they are deltas with start times.
     pub writers: Vec<Writer>,
 }
 
@@ -48,12 +50,6 @@ pub const FIRST_REPORT_MS: i64 = 5 * 60_000;
 pub struct Writer {
     /// Either floats or histograms.
     pub series: Series,
-    /// The start of each delta. A running total has one if it was zero then, and no sample since is missing.
+    /// The start of each delta.
     pub starts_ms: Vec<i64>,
-}
-
-impl Writer {
-    pub(crate) fn started_ms(&self) -> Option<i64> {
-        self.starts_ms.first().copied()
-    }
 }

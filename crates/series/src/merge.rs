@@ -4,10 +4,11 @@
 //! with equal times the largest is kept, so that the result does not depend on the order of reading.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::Arc;
 
 use foldhash::fast::RandomState;
-use watershed_promql::{FIRST_REPORT_MS, Histogram, Labels, NAME, STALE_BITS, Samples, Series};
+use watershed_promql::{
+    FIRST_REPORT_MS, Histogram, Labels, NAME, STALE_BITS, Samples, Series, Writer,
+};
 
 use crate::piece::{Origin, Piece};
 use crate::replicas;
@@ -165,7 +166,10 @@ impl Merger {
             sender,
             started_us,
         };
-        let totals = Vec::from_iter(grouped.into_iter().map(total));
+        let mut totals = Vec::from_iter(grouped.into_iter().map(total));
+        if totals.len() == 1 && ends.is_empty() {
+            return totals.remove(0).into_series(self.from_ms);
+        }
         let times = || {
             totals.iter().flat_map(|total| {
                 total
@@ -193,28 +197,21 @@ impl Merger {
             };
             return self.of_one_writer(totals.into_iter().map(piece).collect());
         }
-        let mut series = match &totals[..] {
-            [only] if ends.is_empty() => only.series.clone(),
-            _ => {
-                let (floats, histograms, is_cut) = writers::sum(&totals, &ends);
-                if is_cut {
-                    self.warn(format!("{name}: more than {LIVE_MAX} writers, or unlike histograms, have the same labels, so only their rates are complete; {ADVICE}"));
-                }
-                let (floats, histograms) =
-                    (distinct(floats, |_, _| {}), distinct(histograms, |_, _| {}));
-                Series {
-                    labels: labels.clone(),
-                    floats,
-                    histograms,
-                    ..Series::default()
-                }
-            }
+        let (floats, histograms, is_cut) = writers::sum(&totals, &ends);
+        if is_cut {
+            self.warn(format!("{name}: more than {LIVE_MAX} writers, or unlike histograms, have the same labels, so only their rates are complete; {ADVICE}"));
+        }
+        let writer = |total: Total| Writer {
+            series: total.into_series(self.from_ms),
+            starts_ms: Vec::new(),
         };
-        series.writers = totals
-            .into_iter()
-            .map(|total| total.into_writer(self.from_ms))
-            .collect();
-        series
+        Series {
+            labels: labels.clone(),
+            floats,
+            histograms,
+            writers: totals.into_iter().map(writer).collect(),
+            ..Series::default()
+        }
     }
 
     fn of_one_writer(&mut self, mut pieces: Vec<Piece>) -> Series {
@@ -304,6 +301,7 @@ fn sorted(pieces: Vec<Piece>) -> (Series, bool) {
             floats,
             histograms,
             is_delta,
+            started_ms: None,
             writers: Vec::new(),
         },
         has_conflict,
@@ -339,8 +337,5 @@ fn distinct<T>(mut samples: Vec<(i64, T)>, mut join: impl FnMut(&mut T, &mut T))
         }
         is_same_time
     });
-    Samples {
-        times: Arc::from_iter(samples.iter().map(|(time, _)| *time)),
-        values: samples.into_iter().map(|(_, value)| value).collect(),
-    }
+    writers::samples(samples)
 }

@@ -219,6 +219,7 @@ impl Points {
                     floats,
                     histograms,
                     is_delta: stored.is_delta,
+                    started_ms: None,
                     writers: Vec::new(),
                 };
                 merger.add(series, &origin, &stale);

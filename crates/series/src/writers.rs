@@ -16,8 +16,6 @@ pub(crate) struct Total {
     pub(crate) is_of_sdk: bool,
 }
 
-type Timed<T> = Vec<(i64, T)>;
-
 /// A marker that ends a writer, or without a start all of its sender.
 pub(crate) type End = (i64, u64, Option<i64>);
 
@@ -31,21 +29,14 @@ fn first_ms(series: &Series) -> Option<i64> {
 }
 
 impl Total {
-    /// Its start, if no sample from then on is missing.
-    pub(crate) fn known_start(&self, from_ms: i64) -> Option<i64> {
-        let started = self.started_us?.div_euclid(1000);
-        (started >= from_ms && started < first_ms(&self.series)? + i64::from(self.is_of_sdk))
-            .then_some(started)
-    }
-
-    pub(crate) fn into_writer(mut self, from_ms: i64) -> Writer {
-        let starts_ms = Vec::from_iter(self.known_start(from_ms));
-        retain(&mut self.series.floats, |_, value| {
-            value.to_bits() != STALE_BITS
-        });
-        Writer {
-            series: self.series,
-            starts_ms,
+    /// Its samples, with its start if no sample from then on is missing.
+    pub(crate) fn into_series(self, from_ms: i64) -> Series {
+        let started_ms = self.started_us.map(|us| us.div_euclid(1000));
+        let limit_ms =
+            first_ms(&self.series).map_or(i64::MIN, |first| first + i64::from(self.is_of_sdk));
+        Series {
+            started_ms: started_ms.filter(|ms| (from_ms..limit_ms).contains(ms)),
+            ..self.series
         }
     }
 
@@ -70,11 +61,45 @@ pub(crate) fn retain<T>(samples: &mut Samples<T>, mut keeps: impl FnMut(i64, &T)
     samples.times = times.into();
 }
 
+/// Whether each writer has started after the last sample of the one before, as after a restart.
+fn are_successive(totals: &[Total]) -> bool {
+    totals.windows(2).all(|pair| {
+        let (before, next) = (&pair[0].series, &pair[1]);
+        let last = before
+            .floats
+            .times
+            .last()
+            .max(before.histograms.times.last())
+            .copied();
+        last < first_ms(&next.series).min(next.started_us.map(|us| us.div_euclid(1000)))
+    })
+}
+
+fn joined<'a, T: Clone + 'a>(parts: impl Iterator<Item = &'a Samples<T>>) -> Samples<T> {
+    let (mut times, mut values) = (Vec::new(), Vec::new());
+    for part in parts {
+        times.extend_from_slice(&part.times);
+        values.extend_from_slice(&part.values);
+    }
+    Samples {
+        times: times.into(),
+        values,
+    }
+}
+
 /// At each sample, the sum of the latest ones of the writers that are alive. A writer is taken for
 /// replaced until it has reported after the start of a new one. Also returns whether any was left out.
-pub(crate) fn sum(totals: &[Total], ends: &[End]) -> (Timed<f64>, Timed<Histogram>, bool) {
-    // The time, then the writer and its sample, or the marker, or the end of a writer that is silent.
+pub(crate) fn sum(totals: &[Total], ends: &[End]) -> (Samples<f64>, Samples<Histogram>, bool) {
     const SILENT: usize = usize::MAX;
+    if ends.is_empty() && are_successive(totals) {
+        let all = || totals.iter().map(|total| &total.series);
+        return (
+            joined(all().map(|one| &one.floats)),
+            joined(all().map(|one| &one.histograms)),
+            false,
+        );
+    }
+    // The time, then the writer and its sample, or the marker, or the end of a writer that is silent.
     let mut events = Vec::from_iter(ends.iter().enumerate().map(|(at, end)| (end.0, None, at)));
     for (writer, Total { series, .. }) in totals.iter().enumerate() {
         let times = series.floats.times.iter().chain(&*series.histograms.times);
@@ -159,7 +184,14 @@ pub(crate) fn sum(totals: &[Total], ends: &[End]) -> (Timed<f64>, Timed<Histogra
             None => floats.push((time, float.unwrap_or(f64::from_bits(STALE_BITS)))),
         }
     }
-    (floats, histograms, is_cut)
+    (samples(floats), samples(histograms), is_cut)
+}
+
+pub(crate) fn samples<T>(timed: Vec<(i64, T)>) -> Samples<T> {
+    Samples {
+        times: timed.iter().map(|(time, _)| *time).collect(),
+        values: timed.into_iter().map(|(_, value)| value).collect(),
+    }
 }
 
 /// Divides deltas into writers whose intervals do not overlap. `starts` has the start of each time.
@@ -210,6 +242,7 @@ pub(crate) fn lanes(series: &Series, mut starts: Vec<(i64, i64)>) -> Vec<Writer>
             floats: picked(floats, lane),
             histograms: picked(histograms, lane),
             is_delta: true,
+            started_ms: None,
             writers: Vec::new(),
         },
         starts_ms: lane.iter().map(|(.., start)| *start).collect(),

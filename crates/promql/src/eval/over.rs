@@ -77,13 +77,16 @@ impl<'a> State<'a> {
         let mut row = self.task.row(series.labels.clone())?;
         row.drops_name = drops_name || !matches!(self.function, Over::First | Over::Last);
         let (function, reach) = (self.function, self.reach);
-        if writers::apply_to(function, &series) {
+        if !writers::apply_to(function) {
+            self.fill(&series, &mut row)?;
+        } else if !series.writers.is_empty() {
             let plain = |task: Task<'_>, series: &Series, row: &mut Row| {
                 State::new(task, function, reach)?.fill(series, row)
             };
             writers::fill(self.task, (function, reach), &series, &plain, &mut row)?;
         } else {
             self.fill(&series, &mut row)?;
+            writers::count_from_start(self.task, (function, reach), &series, &mut row)?;
         }
         drop(series);
         if row.is_empty() { Ok(()) } else { emit(row) }

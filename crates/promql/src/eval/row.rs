@@ -170,6 +170,7 @@ impl Row {
                 values: self.histograms.into_iter().flatten().collect(),
             },
             is_delta: false,
+            started_ms: None,
             writers: Vec::new(),
         };
         Ok((series, self.lease))

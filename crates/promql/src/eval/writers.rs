@@ -1,7 +1,7 @@
 //! Rates of series whose samples have start times: the sum of what each writer has counted.
 
 use super::Task;
-use super::row::{Point, Row, Sample};
+use super::row::{Point, Row};
 use super::windows::Window;
 use crate::error::Result;
 use crate::number::seconds;
@@ -12,12 +12,11 @@ use crate::{FIRST_REPORT_MS, Series, Writer};
 /// Computes the function for a series as if it had no start times.
 type Plain<'a> = &'a dyn Fn(Task<'_>, &Series, &mut Row) -> Result;
 
-pub(super) fn apply_to(function: Over, series: &Series) -> bool {
-    !series.writers.is_empty()
-        && matches!(
-            function,
-            Over::Rate | Over::Increase | Over::Irate | Over::Resets
-        )
+pub(super) fn apply_to(function: Over) -> bool {
+    matches!(
+        function,
+        Over::Rate | Over::Increase | Over::Irate | Over::Resets
+    )
 }
 
 fn times(series: &Series) -> &[i64] {
@@ -39,7 +38,7 @@ pub(super) fn fill(
     let firsts = series
         .writers
         .iter()
-        .filter_map(|one| Some((*times(&one.series).first()?, one.started_ms())));
+        .filter_map(|one| Some((*times(&one.series).first()?, one.series.started_ms)));
     let mut firsts = Vec::from_iter(firsts);
     firsts.sort_unstable();
     for writer in &series.writers {
@@ -55,6 +54,7 @@ pub(super) fn fill(
         };
         let mut row = part.row(series.labels.clone())?;
         plain(part, &writer.series, &mut row)?;
+        count_from_start(part, (function, reach), &writer.series, &mut row)?;
         // The first sample of a writer that has started after this one's last.
         let mut later = firsts[firsts.partition_point(|(first, _)| first <= last)..].iter();
         let replaced_ms = later
@@ -78,9 +78,7 @@ pub(super) fn fill(
                 (_, point) if series.is_delta => {
                     of_deltas(writer, (function, point), span, (end, reach.range_ms))
                 }
-                (_, point) => {
-                    from_start(writer, function, span, (end, reach.range_ms)).unwrap_or(point)
-                }
+                (_, point) => point,
             };
             let sum = match (total.take(step), point) {
                 (Point::Float(sum), Point::Float(more)) => Point::Float(sum + more),
@@ -97,30 +95,46 @@ pub(super) fn fill(
 }
 
 /// A window that has a writer's first sample has all that it has counted, so nothing is extrapolated.
-fn from_start(
-    writer: &Writer,
-    function: Over,
-    span: std::ops::Range<usize>,
-    (end, range_ms): (i64, i64),
-) -> Option<Point> {
-    let (started, first) = (
-        writer.started_ms().filter(|_| span.start == 0)?,
-        times(&writer.series)[0],
-    );
-    let divisor = match function {
-        _ if started <= end - range_ms && first - started > FIRST_REPORT_MS => return None,
-        Over::Increase => 1.0,
-        Over::Rate => seconds(range_ms),
-        _ if span.len() == 1 && started < first => seconds(first - started),
-        _ => return None,
+pub(super) fn count_from_start(
+    task: Task<'_>,
+    (function, reach): (Over, Reach),
+    series: &Series,
+    row: &mut Row,
+) -> Result {
+    let (own, ends) = (times(series), reach.ends(task.grid));
+    let (Some(started), Some(&first), false) = (
+        series.started_ms,
+        own.first(),
+        matches!(function, Over::Resets),
+    ) else {
+        return Ok(());
     };
-    let (floats, histograms) = if writer.series.floats.times.is_empty() {
-        (0..0, span)
-    } else {
-        (span, 0..0)
-    };
-    let (_, last): (_, Sample<'_>) = Window::new(&writer.series, &floats, &histograms).pop()?;
-    Some(super::rate::divide(last.into(), divisor))
+    for step in ends.count_before(first)..ends.count_before(first.saturating_add(reach.range_ms)) {
+        task.context.work(8)?;
+        let end = ends.time(step);
+        let span = 0..own.partition_point(|time| *time <= end);
+        let divisor = match function {
+            _ if started <= end - reach.range_ms && first - started > FIRST_REPORT_MS => continue,
+            Over::Increase => 1.0,
+            Over::Rate => seconds(reach.range_ms),
+            _ if span.len() == 1 && started < first => seconds(first - started),
+            _ => continue,
+        };
+        let (floats, histograms) = if series.floats.times.is_empty() {
+            (0..0, span)
+        } else {
+            (span, 0..0)
+        };
+        if let Some((_, last)) = Window::new(series, &floats, &histograms).pop() {
+            row.take(step);
+            row.put(
+                task.context,
+                step,
+                super::rate::divide(last.into(), divisor),
+            )?;
+        }
+    }
+    Ok(())
 }
 
 /// Deltas that cover a window from its start to its end are scaled to its length, which need not be

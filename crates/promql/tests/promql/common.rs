@@ -54,6 +54,7 @@ pub(crate) fn read(query: &Query, steps: Steps, data: &[Series]) -> Vec<Vec<Seri
             floats: cut(&series.floats, &selector),
             histograms: cut(&series.histograms, &selector),
             is_delta: series.is_delta,
+            started_ms: None,
             writers: Vec::new(),
         });
         series.collect()

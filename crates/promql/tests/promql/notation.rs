@@ -81,6 +81,7 @@ pub(crate) fn series(line: &str, start_ms: i64, step_ms: i64) -> Series {
         floats: samples(floats),
         histograms: samples(histograms),
         is_delta: false,
+        started_ms: None,
         writers: Vec::new(),
     }
 }

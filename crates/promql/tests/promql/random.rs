@@ -120,6 +120,7 @@ fn data(rng: &mut Rng, is_odd: bool) -> Vec<Series> {
                 floats: samples(floats),
                 histograms: samples(histograms),
                 is_delta: rng.u8(..5) == 0,
+                started_ms: None,
                 writers: Vec::new(),
             });
         }
@@ -149,6 +150,7 @@ fn joined(parts: impl Iterator<Item = Series>) -> Vec<Series> {
             floats: samples(floats),
             histograms: samples(histograms),
             is_delta: false,
+            started_ms: None,
             writers: Vec::new(),
         });
     series.collect()

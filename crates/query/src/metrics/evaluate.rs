@@ -149,6 +149,7 @@ fn join(mut pieces: Vec<Answer>) -> Answer {
             floats: finish(floats),
             histograms: finish(histograms),
             is_delta: false,
+            started_ms: None,
             writers: Vec::new(),
         });
     Answer {
