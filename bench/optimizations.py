@@ -37,7 +37,7 @@ FUNNEL = (
 # `{run}` and `{session}` differ in each run, because the node caches the rows of an id.
 REQUESTS = {
     "search": NEWEST,
-    "direct_lookup": "/jaeger/api/traces/{run:032x}",
+    "direct_lookup": "/v1/traces/{run:032x}",
     "page_search": f"SELECT * {LAKE} AND session_id = '{{session}}' ORDER BY id",
     "word_index": f"SELECT count(*) {LAKE} AND has_word(log_message, '{{run}}')",
     "hot_ids": f"SELECT count(properties) {HOT} AND id = 'event-{LAKE_DAYS}-{{run}}'",

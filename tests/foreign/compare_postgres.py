@@ -239,7 +239,8 @@ def main(node_url, http, oracle_url, seed, count):
             elif isinstance(theirs, str):
                 # SQL does not say which parts are computed, if the result does not depend on them.
                 has_failing_part = any(isinstance(result(node, f"SELECT {part} FROM events"), str) for part in grammar.parts)
-                outcome = "skipped" if has_failing_part else "different"
+                # PostgreSQL's mean of floats also adds their squares.
+                outcome = "skipped" if has_failing_part or (theirs.endswith("overflow") and "avg(" in sql) else "different"
             else:
                 outcome = "equal" if ours == theirs or (depends_on_order and are_alike(oracle, ours, theirs)) else "different"
             counts[outcome] += 1

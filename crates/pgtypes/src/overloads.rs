@@ -139,6 +139,7 @@ impl Function {
         let mut candidates = Vec::from_iter(TABLE.named.get(name)?.iter().copied().filter(fits));
         if let [one, other] = *given
             && !name.starts_with(|first: char| first.is_alphabetic() || first == '_')
+            && !matches!(name, "<<" | ">>")
             && (one.min(other) == Type::Unknown || one.is_number() && other.is_number())
             && let Some(shared) = one.shared_with(other)
             && let Some(exact) = candidates.iter().find(|one| one.arguments() == [shared; 2])

@@ -26,7 +26,7 @@ const PATTERNS: &[(&str, Part)] = &[
     ("YYYY", Part::Number(|time| time.year_ce().1.into(), 4)),
     ("YYY", Part::Unsupported),
     ("YY", Part::Number(|time| (time.year_ce().1 % 100).into(), 2)),
-    ("IYYY", Part::Number(|time| time.iso_week().year().into(), 4)),
+    ("IYYY", Part::Number(|time| time.iso_week().year().max(1 - time.iso_week().year()).into(), 4)),
     ("IW", Part::Number(|time| time.iso_week().week().into(), 2)),
     ("IDDD", Part::Unsupported),
     ("ID", Part::Number(|time| time.weekday().number_from_monday().into(), 1)),

@@ -8,8 +8,8 @@ use std::convert::Infallible;
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    AccessExpr, Distinct, Expr, Ident, OrderByKind, Query, Select, SelectItem, SetExpr, Statement,
-    VisitMut as _, VisitorMut,
+    AccessExpr, Distinct, Expr, GroupByExpr, Ident, OrderByKind, Query, Select, SelectItem,
+    SetExpr, Statement, VisitMut as _, VisitorMut,
 };
 
 use super::tree;
@@ -32,9 +32,36 @@ impl VisitorMut for Namer {
             true => in_body(&mut query.body, true),
             false => in_subquery(&mut query.body),
         }
+        if let Some(OrderByKind::Expressions(keys)) =
+            query.order_by.as_mut().map(|order| &mut order.kind)
+        {
+            keys.iter_mut()
+                .for_each(|key| remove_parentheses(&mut key.expr));
+        }
         order_by_names(query);
         order_by_derived_names(query);
         ControlFlow::Continue(())
+    }
+
+    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<Infallible> {
+        if let GroupByExpr::Expressions(keys, _) = &mut select.group_by {
+            keys.iter_mut().for_each(remove_parentheses);
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+/// A position or the name of a result column is that also in parentheses.
+fn remove_parentheses(key: &mut Expr) {
+    while let Expr::Nested(inner) = key {
+        *key = tree::take(inner);
+    }
+}
+
+fn without_parentheses(expr: &Expr) -> &Expr {
+    match expr {
+        Expr::Nested(inner) => without_parentheses(inner),
+        other => other,
     }
 }
 
@@ -107,7 +134,9 @@ fn order_by_names(query: &mut Query) {
             if let SelectItem::ExprWithAlias { expr, alias } = item
                 && alias.value.contains('\0')
                 && !matches!(expr, Expr::Value(_) | Expr::Identifier(_))
-                && let Some(key) = keys.iter_mut().find(|key| key.expr == *expr)
+                && let Some(key) = keys
+                    .iter_mut()
+                    .find(|key| key.expr == *without_parentheses(expr))
             {
                 key.expr = Expr::Identifier(alias.clone());
             }

@@ -1,7 +1,8 @@
 //! Decides whether `GROUP BY … ORDER BY … LIMIT n` may keep only n groups.
 //!
 //! DataFusion's operator for that drops the groups whose `min` or `max` is NULL
-//! (apache/datafusion#23440), and its rule also applies it below windows and computed columns.
+//! (apache/datafusion#23440), and its rule also applies it below windows and computed columns. It
+//! panics for the key NaN.
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNodeRecursion;
@@ -35,6 +36,7 @@ fn is_safe(sort: &Sort) -> bool {
         return false;
     };
     match (groups.aggr_expr.first().map(without_alias), index) {
+        _ if groups.schema.field(0).data_type().is_floating() => false,
         (None, 0) => true,
         (Some(Expr::AggregateFunction(call)), 1) => {
             let value = call.params.args.first();

@@ -82,14 +82,18 @@ impl Dialect for EventsDialect {
         if let Err(error) = self.step() {
             return Some(Err(error));
         }
-        // `-2 ^ 2` is 4.
-        parser.consume_token(&Token::Minus).then(|| {
-            let expr = Box::new(parser.parse_subexpr(self.prec_value(Precedence::AtTz))?);
-            Ok(Expr::UnaryOp {
-                op: UnaryOperator::Minus,
-                expr,
-            })
-        })
+        let (op, precedence) = match parser.peek_token_ref().token {
+            // `-2 ^ 2` is 4.
+            Token::Minus => (UnaryOperator::Minus, Precedence::AtTz),
+            Token::Tilde if self.is_postgres => (UnaryOperator::BitwiseNot, Precedence::PgOther),
+            _ => return None,
+        };
+        parser.advance_token();
+        let operand = parser.parse_subexpr(self.prec_value(precedence));
+        Some(operand.map(|expr| Expr::UnaryOp {
+            op,
+            expr: Box::new(expr),
+        }))
     }
 
     fn prec_value(&self, precedence: Precedence) -> u8 {
