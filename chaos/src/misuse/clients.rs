@@ -102,12 +102,17 @@ pub(super) async fn store_large_trace(target: &Target, count: u64) -> anyhow::Re
 /// One client. It keeps up each action for some seconds and then drops its connections.
 pub(super) async fn misbehave(target: Target, mut random: Rng, tally: Arc<Tally>) {
     loop {
-        let action = ACTIONS[random.usize(..ACTIONS.len())];
-        *tally
-            .actions
-            .lock()
-            .entry(format!("{action:?}"))
-            .or_default() += 1;
+        let action = {
+            let mut done = tally.actions.lock();
+            // Each comes once before chance decides, so that a short run has them all.
+            let unused = ACTIONS
+                .iter()
+                .copied()
+                .find(|action| !done.contains_key(&format!("{action:?}")));
+            let action = unused.unwrap_or_else(|| ACTIONS[random.usize(..ACTIONS.len())]);
+            *done.entry(format!("{action:?}")).or_default() += 1;
+            action
+        };
         let time = Duration::from_millis(random.u64(500..8_000));
         let mut acting = Box::pin(act(action, &target, random.fork()));
         // Refusals and closed connections are expected.
