@@ -1,13 +1,13 @@
 //! `watershed backup` and `watershed restore`.
 
 use std::fs;
-use std::net::TcpListener;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use watershed_tests::otlp::{Exporter, spans};
+use watershed_tests::ports::free_port;
 use watershed_tests::pyiceberg::read_lake;
 use watershed_tests::server::Server;
 use watershed_tests::{answered, until};
@@ -19,8 +19,7 @@ const TENANTS: [&str; 2] = ["default", "acme"];
 
 /// Starts three nodes in `NAME-0` to `NAME-2`, with their lake in `NAME-lake`.
 async fn start_cluster(root: &Root, name: &str, environment: &Environment<'_>) -> Vec<Server> {
-    let ports = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port"));
-    let addresses = ports.map(|port| port.local_addr().expect("an address").to_string());
+    let addresses = [(); 3].map(|()| format!("127.0.0.1:{}", free_port()));
     let (join, secret, lake) = (
         addresses.join(","),
         root.path("secret"),
