@@ -233,6 +233,7 @@ EXPRESSIONS = [
     "1e15::float8, 1e14::float8, 0.0001::float8, -0.00001234::float8, 'NaN'::float8, '-Infinity'::float8, 0.1::real, 1.50::numeric(5, 2), true",
     "interval '1 year 2 months -3 days 4 hours', interval '-1 day 0.5 seconds', interval '0 seconds', interval '-100:30:00', ARRAY[t], decode('00ff', 'hex')",
     "10^2, 1.5^2, 1234567.89::float, extract(minute FROM t - '1999-01-01 10:00'), (19.99*100)::int, 30 * interval '1 day', 411522.625::real, 1e23::float8",
+    "avg(3::bigint) OVER (PARTITION BY id || 'a'), 2::int2 << 2, ~ 10 - 3, to_timestamp(5000000000)",
     "md5('a'), 'a_b' LIKE 'a/_b' ESCAPE '/', 'axb' LIKE 'a/_b' ESCAPE '/', 2 = ANY('{1,2}'), '{1,2}'::int[], ARRAY['a b', NULL]",
 ]
 

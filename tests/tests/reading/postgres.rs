@@ -40,7 +40,7 @@ async fn sqlalchemy_and_grafana_read_the_catalogs() {
 #[tokio::test]
 async fn times_and_formats_agree_with_postgresql() {
     let oracle = Postgres::start(&[]);
-    assert_eq!(read_with_python("oracle", &oracle.url).await, 66);
+    assert_eq!(read_with_python("oracle", &oracle.url).await, 70);
 }
 
 /// Compares random expressions with a real PostgreSQL, and fails for any with another type or value.

@@ -219,10 +219,15 @@ impl Aggregate<'_> {
         let exact = |sum| typing.cast(typing.typed(sum)?, Numeric);
         Ok(match value.kind {
             Int2 | Int4 => Typed::new(self.of("sum", typing.cast(value, Int8)?)?, Int8),
-            Int8 => Typed::new(
-                exact(self.of("sum", cast(value.expr, DataType::Decimal128(20, 0)))?)?,
-                Numeric,
-            ),
+            Int8 => {
+                // DataFusion takes windows for unlike if it has simplified only one of them.
+                let wide = DataType::Decimal128(20, 0);
+                let value = match value.constant() {
+                    Some(constant) => lit(constant.cast_to(&wide)?),
+                    None => cast(value.expr, wide),
+                };
+                Typed::new(exact(self.of("sum", value)?)?, Numeric)
+            }
             Numeric => {
                 let value = typing.cast(value, Numeric)?;
                 let scale = self.of(
