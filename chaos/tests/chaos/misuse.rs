@@ -21,7 +21,7 @@ mod long {
         };
         let report = scenario.run(server, dir.path()).await.unwrap();
         println!("{report:#?}");
-        assert_eq!(report.actions.len(), 14, "every action took place");
+        assert_eq!(report.actions.len(), 15, "every action took place");
         assert_eq!(report.disturbed.failed, 0);
     }
 }
