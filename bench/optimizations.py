@@ -37,7 +37,7 @@ FUNNEL = (
 # `{run}` and `{session}` differ in each run, because the node caches the rows of an id.
 REQUESTS = {
     "search": NEWEST,
-    "direct_lookup": "/v1/traces/{run:032x}",
+    "direct_lookup": "/jaeger/api/traces/{run:032x}",
     "page_search": f"SELECT * {LAKE} AND session_id = '{{session}}' ORDER BY id",
     "word_index": f"SELECT count(*) {LAKE} AND has_word(log_message, '{{run}}')",
     "hot_ids": f"SELECT count(properties) {HOT} AND id = 'event-{LAKE_DAYS}-{{run}}'",
@@ -72,13 +72,14 @@ def store(node: Node, days: range) -> None:
         events = [
             {
                 "id": f"event-{day}-{n}",
-                "event_type": "track",
+                "event_type": "trace" if day == 0 and n < 8 * (1 + RUNS) else "track",
                 "event_name": rng.choice(["View", "View", "View", "Search", "Signup", "Purchase"]),
                 "timestamp": (START + timedelta(days=day, seconds=n)).isoformat(),
                 "service_name": "shop",
                 "actor_id": f"user-{rng.randrange(60_000):05}",
                 "trace_id": f"{1 + (day * DAY_EVENTS + n) // 8:032x}",
                 "session_id": session(day * DAY_EVENTS + n // 4),
+                "span_id": f"{1 + n:016x}",
                 "outcome_reason": " ".join(rng.choices(WORDS, k=24)),
                 "properties": {"page": f"/items/{rng.randrange(9_999)}", "plan": rng.choice(["free", "pro", "team"]), "price": n},
                 "log_message": f"order {day * DAY_EVENTS + n} was paid",
