@@ -80,6 +80,14 @@ impl Typing<'_> {
     }
 
     pub(super) fn is_in(self, value: Typed, list: Vec<Typed>, is_negated: bool) -> Result<Expr> {
+        // PostgreSQL compares several constants as reals, and other numbers as doubles.
+        let is_exact = |one: &Typed| one.kind.is_integer() || one.kind == Type::Numeric;
+        if value.kind == Type::Float4
+            && list.iter().any(is_exact)
+            && (list.len() == 1 || list.iter().any(|one| one.constant().is_none()))
+        {
+            return plan_err!("IN of a real with other numbers; cast them to one type");
+        }
         let mut all = self.all_compared([value].into_iter().chain(list).collect())?;
         Ok(all.remove(0).in_list(all, is_negated))
     }
