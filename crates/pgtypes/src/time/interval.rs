@@ -232,7 +232,7 @@ fn take<'a>(rest: &mut &'a str, belongs: impl Fn(u8) -> bool) -> Option<&'a str>
     Some(word).filter(|word| !word.is_empty())
 }
 
-/// ISO 8601's letters as words.
+/// Rewrites a duration of ISO 8601 with PostgreSQL's units.
 fn spelled(iso: &str) -> Option<String> {
     let (mut text, mut is_time) = (String::new(), false);
     for character in iso.chars() {

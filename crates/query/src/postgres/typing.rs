@@ -1,7 +1,7 @@
 //! Gives each marked expression PostgreSQL's meaning, once the types of its parts are known.
 //!
-//! What PostgreSQL would refuse for its types, such as `round` of a double with digits or one of our
-//! own functions, keeps the meaning that it has over HTTP.
+//! A call that matches no signature of PostgreSQL, such as `round(duration_ms, 1)` or one of our own
+//! functions, has the same meaning as over HTTP.
 
 mod aggregates;
 mod arrays;
