@@ -106,7 +106,7 @@ test("the panels of requests, exceptions, vitals and metrics have the values of 
     await offered(undefined, 2),
   ];
   assert.deepEqual([(total(rate) * rate.step_ms) / 60_000, total(errors), total(latency)], [5, 0.2, 40]);
-  assert.deepEqual((await page.locator("tbody td.number").allInnerTexts()).slice(1, 4), ["20%", "40 ms", "40 ms"]);
+  assert.deepEqual((await page.locator("tbody td.number").allInnerTexts()).slice(2, 5), ["20%", "40 ms", "40 ms"]);
   const runtime = await offered(RANGE, 3);
   assert.deepEqual([runtime.series[0].points.at(-1)[1].toFixed(6), runtime.panel.unit], ["0.500000", "s/s"]);
   await visit(page, server, "metrics", { id: "process_cpu_time_seconds_total", ...RANGE });
