@@ -12,6 +12,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "lake",
         "analytics",
         "alerts",
+        "policies",
     ]
     .map(|name| format!("watershed/v1/{name}.proto"));
     let descriptors = protox::compile(files, ["proto"])?;

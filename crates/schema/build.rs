@@ -1,7 +1,7 @@
 //! Messages from `proto/`, without protoc.
 
 /// Messages that are read from JSON.
-const REQUESTS: [&str; 11] = [
+const REQUESTS: [&str; 13] = [
     "TrackRequest",
     "EventStep",
     "FunnelRequest",
@@ -13,9 +13,11 @@ const REQUESTS: [&str; 11] = [
     "ApplyRulesRequest",
     "TestRulesRequest",
     "CreateKeyRequest",
+    "GetPolicyRequest",
+    "UsageRequest",
 ];
 /// Messages that are written as JSON.
-const ANSWERS: [&str; 31] = [
+const ANSWERS: [&str; 38] = [
     "Progress",
     "TrackResponse",
     "TrackPoint",
@@ -47,6 +49,13 @@ const ANSWERS: [&str; 31] = [
     "ListKeysResponse",
     "ReplayDeadLettersResponse",
     "Replayed",
+    "PolicyPreview",
+    "RulePreview",
+    "RetentionPreview",
+    "UsageResponse",
+    "UsageRow",
+    "LargestResponse",
+    "Largest",
 ];
 /// The rules of the JSON form that protobuf cannot express, for a message or one of its fields.
 #[rustfmt::skip]
@@ -85,6 +94,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "lake",
         "analytics",
         "alerts",
+        "policies",
     ]
     .map(|name| format!("watershed/v1/{name}.proto"));
     let descriptors = protox::compile(files, ["proto"])?;

@@ -38,6 +38,8 @@ const LAYERS: &[Layer] = &[
     layer("promql", &[], &["promql-parser"]),
     layer("panels", &["schema", "promql"], &[]),
     layer("alerts", &["schema", "panels", "promql"], &[]),
+    layer("policy", &["schema", "panels", "traces"], &[]),
+    layer("usage", &["schema"], &[]),
     layer("notify", &["panels", "alerts"], &["rustls", "tokio-rustls"]),
     layer("series", &["promql"], &[]),
     layer(
@@ -71,7 +73,7 @@ const LAYERS: &[Layer] = &[
     layer("catalog", &[], &["rusqlite", "iceberg"]),
     layer(
         "lake",
-        &["schema", "grouping", "traces", "catalog"],
+        &["schema", "grouping", "traces", "catalog", "usage"],
         &["iceberg", "iceberg-catalog-rest", "parquet", "object_store"],
     ),
     layer(
@@ -100,6 +102,8 @@ const LAYERS: &[Layer] = &[
             "hot",
             "lake",
             "catalog",
+            "policy",
+            "usage",
         ],
         &["ractor"],
     ),
@@ -163,6 +167,8 @@ const LAYERS: &[Layer] = &[
             "panels",
             "alerts",
             "notify",
+            "policy",
+            "usage",
         ],
         &[],
     ),
@@ -171,7 +177,7 @@ const LAYERS: &[Layer] = &[
         "protocols",
         &[
             "schema", "memory", "sources", "streams", "client", "access", "service", "promql",
-            "series", "panels", "pgtypes",
+            "series", "panels", "pgtypes", "policy",
         ],
         &["tonic", "axum", "opentelemetry-proto"],
     ),
@@ -196,6 +202,7 @@ const LAYERS: &[Layer] = &[
             "protocols",
             "notify",
             "panels",
+            "policy",
         ],
         &["tonic", "axum", "rustls", "tokio-rustls"],
     ),

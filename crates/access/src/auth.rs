@@ -71,7 +71,7 @@ impl Auth {
         auth
     }
 
-    fn caller(&self, endpoint: &'static str, client: Option<IpAddr>) -> Caller {
+    pub(crate) fn caller(&self, endpoint: &'static str, client: Option<IpAddr>) -> Caller {
         Caller {
             keyring: Arc::clone(&self.keyring),
             audit: Arc::clone(&self.audit),

@@ -98,7 +98,11 @@ impl Caller {
 
     /// Counts a denial in the metrics and the audit log.
     pub(crate) fn deny(&self, denial: Denial) -> Refusal {
-        let reason = denial.reason();
+        self.count_denial(denial.reason());
+        denial.into()
+    }
+
+    pub(crate) fn count_denial(&self, reason: &'static str) {
         metrics::counter!("watershed_auth_denied_total", "reason" => reason).increment(1);
         self.audit.count(Denied {
             reason,
@@ -106,7 +110,6 @@ impl Caller {
             key_id: self.key.as_ref().map(|key| key.record.id.clone()),
             client: self.client,
         });
-        denial.into()
     }
 
     /// Whether the caller showed a key.
@@ -188,6 +191,13 @@ impl Caller {
             caller: self,
             // An open node knows no caller, so it only logs, except for changes to keys.
             is_stored: self.has_key() || access == Access::KeyAdmin,
+        }
+    }
+
+    /// Names the person of a call that has no key yet.
+    pub(crate) fn audit_name(&self, name: &str) {
+        if let Some(event) = self.event.lock().as_mut() {
+            event.key_name = Some(name.to_owned());
         }
     }
 

@@ -7,7 +7,7 @@ use watershed_schema::proto::ApiKey;
 
 use crate::rate::Rate;
 use crate::refusal::Refusal;
-use crate::rights::{self, ALL};
+use crate::rights::{self, ALL, SIGN_IN};
 use crate::settings::AuthSettings;
 
 /// The limits of a caller. In all of them, 0 means none.
@@ -32,7 +32,10 @@ impl<'a> Grantor<'a> {
         };
         Self {
             settings,
-            expires_at_ms: caller.map_or(0, |key| key.expires_at_ms),
+            // The end of a person's session is no end of their rights.
+            expires_at_ms: caller
+                .filter(|key| key.created_by != SIGN_IN)
+                .map_or(0, |key| key.expires_at_ms),
             rate,
         }
     }

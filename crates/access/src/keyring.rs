@@ -200,7 +200,7 @@ impl Keyring {
 
     fn quota(&self, key: &ApiKey) -> Option<Rates> {
         let rate = self.settings.rate_of(key);
-        (rate != Rate::default()).then(|| Rates::new(rate, BTreeMap::new(), self.settings.burst))
+        (rate != Rate::default()).then(|| Rates::new(rate, self.settings.burst))
     }
 
     /// Returns the record with the last use on this node, which the log may not have yet.

@@ -14,10 +14,12 @@ use crate::caller::Caller;
 use crate::grant::Grantor;
 use crate::refusal::Refusal;
 use crate::rights::Access;
-use crate::rights::{self, ADMIN, ALL, AUDIT_TENANT, EDIT, INGEST, QUERY};
+use crate::rights::{self, ADMIN, ALL, AUDIT_TENANT, EDIT, INGEST, QUERY, SIGN_IN};
 use crate::{now_ms, token};
 
-const NAME_BYTES_MAX: usize = 128;
+pub(crate) const NAME_BYTES_MAX: usize = 128;
+/// The valid keys of one person, who therefore cannot use up those of a tenant.
+const PERSONAL_KEYS_MAX: usize = 10;
 /// Of the scopes, the tenants or the origins of one key, with one byte between entries.
 const LIST_BYTES_MAX: usize = 4_096;
 const DURATION_MS_MAX: i64 = 100 * 366 * 24 * 3_600_000;
@@ -43,6 +45,44 @@ impl Caller {
         let mut created = self.add(record, AddKey::default()).await?;
         created.warnings.extend(inherited);
         Ok(created)
+    }
+
+    /// Creates the key of a person who has signed in, and revokes their oldest beyond the limit.
+    pub(crate) async fn create_personal_key(
+        &self,
+        request: CreateKeyRequest,
+    ) -> Result<CreatedKey, Refusal> {
+        let record = ApiKey {
+            created_by: SIGN_IN.to_owned(),
+            ..validate(request, now_ms())?
+        };
+        let keys = self.read().await?;
+        let is_own = |key: &&ApiKey| {
+            key.created_by == SIGN_IN
+                && key.name == record.name
+                && rights::check_valid(key, now_ms()).is_ok()
+        };
+        let mut own = Vec::from_iter(keys.iter().map(|key| &key.record).filter(is_own));
+        own.sort_by_key(|key| key.created_at_ms);
+        for old in own.iter().rev().skip(PERSONAL_KEYS_MAX - 1) {
+            self.change(Change::Revoke(old.id.clone())).await?;
+        }
+        self.add(record, AddKey::default()).await
+    }
+
+    /// Revokes the caller's key if a sign-in has made it, and returns whether one has.
+    pub async fn sign_out(&self) -> Result<bool, Refusal> {
+        self.require(Access::AnyKey)?;
+        let Some(key) = self
+            .key
+            .as_ref()
+            .filter(|key| key.record.created_by == SIGN_IN)
+        else {
+            return Ok(false);
+        };
+        self.change(Change::Revoke(key.record.id.clone()))
+            .await
+            .map(|_| true)
     }
 
     /// The keys that the caller may manage, oldest first.
@@ -87,6 +127,7 @@ impl Caller {
                 at_ms => now + (at_ms - old.created_at_ms),
             },
             last_used_at_ms: 0,
+            created_by: String::new(),
             ..old
         };
         let shortened = grantor.limit_expiry(&mut record);
@@ -149,10 +190,13 @@ impl Caller {
         let new = token::generate(!record.origins.is_empty());
         let caller = self.key.as_ref().map(|key| &key.record);
         record.id = new.id;
-        record.created_by = caller.map(|key| key.id.clone()).unwrap_or_default();
+        if let Some(key) = caller {
+            record.created_by.clone_from(&key.id);
+        }
         add.capacity = match caller {
             _ if self.keyring.log.watch().borrow().revision() == 0 => 0,
             Some(key) if !rights::has_tenant(key, ALL) => CAPACITY,
+            None if record.created_by == SIGN_IN => CAPACITY,
             _ => CLUSTER_ADMIN_CAPACITY,
         };
         self.audit_key(&record);
@@ -262,7 +306,7 @@ fn check_name(name: &str) -> Result<(), Refusal> {
     }
 }
 
-fn validate(request: CreateKeyRequest, now_ms: i64) -> Result<ApiKey, Refusal> {
+pub(crate) fn validate(request: CreateKeyRequest, now_ms: i64) -> Result<ApiKey, Refusal> {
     check_name(&request.name)?;
     let scopes = list(
         "scopes",

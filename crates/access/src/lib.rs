@@ -1,4 +1,4 @@
-//! Access control for all protocols: keys, scopes, rate limits and the audit log.
+//! Access control for all protocols: keys, sign-in, scopes, rate limits and the audit log.
 //!
 //! A protocol passes a [`Credential`] to [`Auth::authenticate`], and the resulting [`Caller`] to
 //! every operation.
@@ -23,6 +23,7 @@ mod rate;
 mod refusal;
 mod rights;
 mod settings;
+mod sign_in;
 mod token;
 
 pub use auth::{Auth, Credential};
@@ -33,6 +34,7 @@ pub use rate::{Rate, Rates};
 pub use refusal::{Refusal, Spent};
 pub use rights::{AUDIT_TENANT, Access};
 pub use settings::{AdminKey, AuthMode, AuthSettings};
+pub use sign_in::{Callback, SignIn, SignInRule, SignInSettings};
 pub use token::{Redacting, redact};
 
 fn now_ms() -> i64 {

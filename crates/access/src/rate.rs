@@ -4,7 +4,7 @@
 //! is therefore admitted while its tenant is not in debt and is charged afterwards, so a tenant can
 //! exceed its limit by one request.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,14 +28,12 @@ pub struct Rate {
     pub bytes: u64,
 }
 
-/// The limits of all tenants. Cheap to clone.
+/// A limit, and the debts of all tenants. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct Rates(Arc<Inner>);
+pub struct Rates(Arc<Inner>, Rate);
 
 #[derive(Debug)]
 struct Inner {
-    usual: Rate,
-    tenants: BTreeMap<TenantId, Rate>,
     /// So much may be sent at once after a rest.
     burst: Duration,
     debts: Mutex<HashMap<TenantId, Debt>>,
@@ -49,22 +47,20 @@ struct Debt {
 }
 
 impl Rates {
-    pub fn new(usual: Rate, tenants: BTreeMap<TenantId, Rate>, burst: Duration) -> Self {
-        Self(Arc::new(Inner {
-            usual,
-            tenants,
-            burst,
-            debts: Mutex::default(),
-        }))
+    pub fn new(rate: Rate, burst: Duration) -> Self {
+        let debts = Mutex::default();
+        Self(Arc::new(Inner { burst, debts }), rate)
     }
 
-    fn of(&self, tenant: &TenantId) -> Rate {
-        self.0.tenants.get(tenant).copied().unwrap_or(self.0.usual)
+    /// The same debts, under another limit.
+    #[must_use]
+    pub fn at(&self, rate: Rate) -> Self {
+        Self(Arc::clone(&self.0), rate)
     }
 
     /// Admits a request, or refuses it with a retry time.
     pub fn check(&self, tenant: &TenantId) -> Result<(), Refusal> {
-        let rate = self.of(tenant);
+        let rate = self.1;
         let debts = self.0.debts.lock();
         let Some(debt) = debts.get(tenant) else {
             return Ok(());
@@ -112,7 +108,7 @@ impl Rates {
 
     /// Charges a request to its tenant.
     pub fn spent(&self, tenant: &TenantId, events: u64, bytes: usize) {
-        let rate = self.of(tenant);
+        let rate = self.1;
         if rate == Rate::default() {
             return;
         }
@@ -143,13 +139,11 @@ mod tests {
     use super::*;
 
     fn rates() -> Rates {
-        let quiet = BTreeMap::from([(tenant("free"), Rate::default())]);
         Rates::new(
             Rate {
                 events: 100,
                 bytes: 1_000_000,
             },
-            quiet,
             Duration::from_secs(2),
         )
     }
@@ -193,6 +187,7 @@ mod tests {
             panic!("through")
         };
         assert_eq!((retry_after, spent.what), (RETRY_MAX, "bytes"));
+        let rates = rates.at(Rate::default());
         rates.spent(&tenant("free"), u64::from(u32::MAX), 1 << 40);
         assert_eq!(rates.check(&tenant("free")), Ok(()));
     }

@@ -7,6 +7,8 @@ use crate::denial::Denial;
 
 /// The tenant of audit events.
 pub const AUDIT_TENANT: &str = "_audit";
+/// The `created_by` of a key that a sign-in has made.
+pub(crate) const SIGN_IN: &str = "sign-in";
 pub(crate) const ALL: &str = "*";
 pub(crate) const INGEST: &str = "ingest";
 pub(crate) const QUERY: &str = "query";

@@ -18,7 +18,7 @@ const EXAMPLE_ADMIN_KEY: &str = "replace-me-this-admin-key-is-public";
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum AuthMode {
-    /// Once the first key or an admin key exists.
+    /// Once the first key, an admin key or a provider of sign-in exists.
     Auto,
     /// Always.
     On,
@@ -46,6 +46,8 @@ impl AdminKey {
 pub struct AuthSettings {
     pub mode: AuthMode,
     pub admin_key: Option<AdminKey>,
+    /// Whether people can get keys from a provider.
+    pub has_sign_in: bool,
     /// The default rate limit of a secret key.
     pub key_rate: Rate,
     /// The default rate limit of a public key.
@@ -75,11 +77,15 @@ impl AuthSettings {
         self.mode == AuthMode::Off
     }
 
+    fn has_no_key(&self, has_keys: bool) -> bool {
+        !has_keys && self.admin_key.is_none() && !self.has_sign_in
+    }
+
     /// Whether requests need no key.
     #[must_use]
     pub fn is_open(&self, has_keys: bool) -> bool {
         match self.mode {
-            AuthMode::Auto => !has_keys && self.admin_key.is_none(),
+            AuthMode::Auto => self.has_no_key(has_keys),
             AuthMode::On => false,
             AuthMode::Off => true,
         }
@@ -96,7 +102,7 @@ impl AuthSettings {
             }
             let locked =
                 "auth is on but no key exists, so all requests are refused; set admin_key_file";
-            return (!has_keys && self.admin_key.is_none()).then(|| locked.to_owned());
+            return self.has_no_key(has_keys).then(|| locked.to_owned());
         }
         let remedy = if self.is_off() {
             "remove auth = \"off\""

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use watershed_cluster::Group;
 use watershed_schema::{GroupId, NodeId, ShardId};
+use watershed_usage::Meter;
 
 use crate::rates::Rates;
 use crate::replica::Replica;
@@ -20,6 +21,7 @@ struct Inner {
     budget: Budget,
     backlog: Backlog,
     rates: Rates,
+    meter: Meter,
     open: RwLock<Open>,
 }
 
@@ -37,6 +39,7 @@ impl Local {
             budget,
             backlog,
             rates: Rates::new(),
+            meter: Meter::default(),
             open: RwLock::default(),
         }))
     }
@@ -55,6 +58,10 @@ impl Local {
 
     pub(crate) fn rates(&self) -> &Rates {
         &self.0.rates
+    }
+
+    pub(crate) fn meter(&self) -> &Meter {
+        &self.0.meter
     }
 
     pub(crate) fn begin_stop(&self) {

@@ -1,6 +1,7 @@
 //! Everything local: the shards of this node, the routing, the budget, the actors.
 
 mod lake;
+mod meters;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -239,6 +240,12 @@ impl Node {
     #[must_use]
     pub fn deletes_traces(&self) -> bool {
         self.all_have(watershed_cluster::TRACES_REVISION)
+    }
+
+    /// Whether every node obeys policies, and can delete single rows.
+    #[must_use]
+    pub fn has_policies(&self) -> bool {
+        self.all_have(watershed_cluster::POLICIES_REVISION)
     }
 
     /// A single node does not wait for its minimum version to be raised.

@@ -53,6 +53,8 @@ pub enum Method {
     Merge = 62,
     /// Log a fence and look up ids; [`watershed_schema::proto::PeerFence`].
     Fence = 63,
+    /// The events that the node has received; [`watershed_schema::proto::PeerUsage`].
+    Usage = 64,
 }
 
 impl Method {
@@ -75,7 +77,13 @@ impl Method {
                 Self::RecentIds,
                 Self::Coverage,
             ])
-            .chain([Self::StaleScan, Self::StaleHeads, Self::Merge, Self::Fence])
+            .chain([
+                Self::StaleScan,
+                Self::StaleHeads,
+                Self::Merge,
+                Self::Fence,
+                Self::Usage,
+            ])
             .find(|method| *method as u8 == number)
     }
 
@@ -103,6 +111,7 @@ impl Method {
                 | Self::StaleScan
                 | Self::StaleHeads
                 | Self::Merge
+                | Self::Usage
         )
     }
 }

@@ -20,7 +20,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use watershed_bench as bench;
 
 use commands::analytics::{cohort, funnel, paths, ratio, sessions, track};
-use commands::{alerts, dashboards, import, manual, promql, sql};
+use commands::{alerts, dashboards, import, manual, policies, promql, sql, usage};
 use commands::{
     cdc, cluster, demo, doctor, keys, lake, query, search, send, serve, services, settings,
     sources, status, tail, trace,
@@ -122,6 +122,12 @@ enum Command {
     /// Inspect and maintain the lake.
     #[command(after_help = lake::EXAMPLES)]
     Lake(lake::Flags),
+    /// Show the events and bytes of tenants, types, services and days.
+    #[command(after_help = usage::EXAMPLES)]
+    Usage(usage::Flags),
+    /// Manage the retention, rules and limits of tenants.
+    #[command(after_help = policies::EXAMPLES)]
+    Policies(policies::Flags),
     /// Manage API keys.
     #[command(after_help = keys::EXAMPLES)]
     Keys(keys::Flags),
@@ -190,6 +196,8 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Trace(flags) => block_on(trace::run(flags)),
         Command::Send(flags) => block_on(send::run(flags)),
         Command::Cdc(flags) => runtime()?.block_on(Box::pin(cdc::run(flags))),
+        Command::Usage(flags) => block_on(usage::run(flags)),
+        Command::Policies(flags) => block_on(policies::run(flags)),
         Command::Keys(flags) => block_on(keys::run(flags)),
         Command::Status(flags) => block_on(status::run(flags)),
         Command::Cluster(flags) => block_on(cluster::run(flags)),

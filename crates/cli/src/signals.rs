@@ -1,4 +1,4 @@
-//! SIGTERM and Ctrl-C.
+//! SIGTERM, Ctrl-C and SIGHUP.
 
 use std::future::Future;
 use std::io;
@@ -16,6 +16,17 @@ pub(crate) fn shutdown_signal() -> io::Result<impl Future<Output = ()>> {
             _ = interrupt.recv() => {}
         }
     })
+}
+
+/// An item for each SIGHUP, which no longer ends the process.
+pub(crate) fn hangups(
+    runtime: &tokio::runtime::Runtime,
+) -> io::Result<impl futures::Stream<Item = ()> + use<>> {
+    let _context = runtime.enter();
+    let mut hangup = signal(SignalKind::hangup())?;
+    Ok(futures::stream::poll_fn(move |context| {
+        hangup.poll_recv(context)
+    }))
 }
 
 /// Like [`shutdown_signal`], and exits the process `limit` after the signal, or at a second one.

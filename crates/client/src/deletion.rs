@@ -22,11 +22,21 @@ pub enum Deletion<'a> {
     Actors(&'a [String]),
     /// Up to 10 000 persons, with the rows of their traces that name no person.
     PersonsWithTraces(&'a [String]),
+    /// The rows that a search finds in a time range.
+    Matching {
+        /// In the language of `docs/search.md`.
+        search: &'a str,
+        /// The first `timestamp`, in microseconds since the Unix epoch.
+        from_us: i64,
+        /// The last.
+        to_us: i64,
+    },
 }
 
 enum Request {
     One(proto::DeleteRowsRequest),
     Many(proto::DeleteManyRequest),
+    Matching(proto::DeleteMatchingRequest),
 }
 
 impl Deletion<'_> {
@@ -48,6 +58,18 @@ impl Deletion<'_> {
             Self::Actors(ids) => return many(|request| &mut request.actors, ids),
             Self::PersonsWithTraces(ids) => {
                 return many(|request| &mut request.persons_with_traces, ids);
+            }
+            Self::Matching {
+                search,
+                from_us,
+                to_us,
+            } => {
+                let search = search.to_owned();
+                return Ok(Request::Matching(proto::DeleteMatchingRequest {
+                    search,
+                    from_us,
+                    to_us,
+                }));
             }
             Self::Person(id) => ("person", &mut request.person, id),
             Self::Actor(id) => ("actor", &mut request.actor, id),
@@ -74,6 +96,7 @@ impl Client {
                 service.delete_rows(request).await
             }
             (Request::One(request), _) => service.delete(request).await,
+            (Request::Matching(request), _) => service.delete_matching(request).await,
             (Request::Many(request), _) => service.delete_many(request).await,
         };
         Ok(done?.into_inner().steps)
@@ -104,6 +127,7 @@ impl Client {
         let (mut service, request) = (self.lake_service(), rows.request()?);
         let counts = match request {
             Request::One(request) => service.count_rows_to_delete(request).await,
+            Request::Matching(request) => service.count_matching(request).await,
             Request::Many(request) => service.count_many_to_delete(request).await,
         };
         Ok(counts?.into_inner())

@@ -26,6 +26,7 @@ mod lake;
 mod live;
 mod objects;
 mod params;
+mod policies;
 mod position;
 pub mod promql;
 mod publish;
@@ -56,6 +57,7 @@ pub use keys::KeyAdmin;
 pub use lake::LakeReader;
 pub use live::{LiveQuery, LiveRows, LiveStream};
 pub use objects::ObjectAdmin;
+pub use policies::Policies;
 pub use query::QueryStream;
 pub use refused::Refused;
 pub use search::Search;
@@ -77,6 +79,10 @@ pub use watershed_schema::proto::{
     DescribeLakeResponse, Event, Filter, GapReason, LakeFile, LakePartition, LakeRange,
     LakeSnapshot, ListFilesResponse, MaintenanceJob, NodeStatus, Object, OnLag, Purged, Replayed,
     ReplicaStatus, ShardStatus, StatusResponse, TenantStatus, UpkeepStep,
+};
+pub use watershed_schema::proto::{
+    Largest, LargestResponse, PolicyPreview, RetentionPreview, RulePreview, StoredPolicy,
+    UsageRequest, UsageResponse, UsageRow,
 };
 pub use watershed_schema::{self as schema, Column};
 pub use {arrow, bytes, futures, metrics, serde_json, tonic, tracing, tracing_subscriber};

@@ -1,6 +1,7 @@
 //! The format of the lake's files, which writers and readers share.
 
 pub(crate) mod bloom;
+pub(crate) mod column_types;
 pub(crate) mod encoding;
 pub(crate) mod file_columns;
 pub(crate) mod paths;

@@ -18,6 +18,7 @@ pub mod schema;
 mod statistics;
 pub mod storage;
 mod table;
+mod usage;
 mod words;
 mod write;
 
@@ -57,6 +58,7 @@ pub use storage::turns::Turn;
 pub use table::lake::Lake;
 pub use table::own::table_name;
 pub use table::{EventTable, Watermark};
+pub use usage::FilesByDay;
 pub use words::condition::WordCondition;
 pub use words::tokens::{after_colour_code, is_in_word};
 pub use write::rows::Rows;

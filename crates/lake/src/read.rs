@@ -1,6 +1,7 @@
 //! A pinned snapshot: its watermark and its files.
 
 mod by_seq;
+pub(crate) mod columns;
 pub(crate) mod contents;
 pub(crate) mod file_reader;
 mod filters;
@@ -8,6 +9,7 @@ pub(crate) mod manifests;
 mod parquet;
 pub(crate) mod recent;
 mod scan_footer;
+mod side_file;
 pub(crate) mod slices;
 pub(crate) mod time_travel;
 pub(crate) mod version;

@@ -10,6 +10,7 @@ mod lake;
 mod layers;
 mod limits;
 mod maintenance;
+mod oidc;
 mod persons;
 mod promql;
 mod retention;
@@ -36,6 +37,7 @@ pub(crate) use connections::ConnectionsConfig;
 pub(crate) use http::HttpConfig;
 pub use lake::{LakeConfig, S3Config};
 pub(crate) use limits::LimitsConfig;
+pub(crate) use oidc::OidcConfig;
 pub(crate) use persons::PersonsConfig;
 pub(crate) use promql::PromqlConfig;
 pub(crate) use streams::StreamsConfig;
@@ -80,7 +82,7 @@ pub struct Config {
     pub http_addr: SocketAddr,
     /// Listen address for PostgreSQL's clients, such as `127.0.0.1:5432`. Empty: off.
     pub pg_addr: String,
-    /// Whether requests need an API key: `on`, `off`, or `auto` for as soon as a key or an admin key exists.
+    /// Whether requests need an API key: `on`, `off`, or `auto` for as soon as a key, an admin key or `oidc.issuer` exists.
     pub auth: AuthMode,
     /// A key with all rights that is valid at every start: 16 or more random characters.
     pub admin_key: Secret,
@@ -186,12 +188,16 @@ pub struct Config {
     pub promql: PromqlConfig,
     /// Notifications of alerts: `[alerts]`.
     pub alerts: AlertsConfig,
+    /// Sign-in: `[oidc]`.
+    pub oidc: OidcConfig,
     /// The Iceberg lake: `[lake]`.
     pub lake: LakeConfig,
     #[serde(skip)]
     pub(crate) is_shards_set: bool,
     #[serde(skip)]
     pub(crate) is_threshold_set: bool,
+    #[serde(skip)]
+    pub(crate) hashes: layers::Hashes,
 }
 
 impl Default for Config {
@@ -257,9 +263,11 @@ impl Default for Config {
             persons: PersonsConfig::default(),
             promql: PromqlConfig::default(),
             alerts: AlertsConfig::default(),
+            oidc: OidcConfig::default(),
             lake: LakeConfig::default(),
             is_shards_set: false,
             is_threshold_set: false,
+            hashes: layers::Hashes::default(),
         }
     }
 }
@@ -347,10 +355,12 @@ impl Config {
             is_threshold_set |= key == "high_volume_threshold";
             layers::set(&mut settings, key.replace(['.', '-'], "_"), &text);
         }
+        let hashes = layers::Hashes::of(&settings);
         let config = settings.try_into().map_err(ConfigError::Setting)?;
         Self {
             is_shards_set,
             is_threshold_set,
+            hashes,
             ..config
         }
         .checked()
@@ -398,6 +408,7 @@ impl Config {
         if let Err(error) = self.alerts.notifier("") {
             return range("alerts", &format!("{error:#}"));
         }
+        self.oidc.sign_in()?;
         self.lake.maintenance()?;
         Ok(self)
     }

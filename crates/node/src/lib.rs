@@ -10,7 +10,7 @@ mod tls;
 
 pub use cluster::check_peering;
 pub use config::{Config, ConfigError, LakeConfig, S3Config};
-pub use serve::{Started, check_access, serve};
+pub use serve::{Reloads, Started, check_access, serve};
 pub use telemetry::init as init_telemetry;
 pub use watershed_query::function_names as sql_function_names;
 

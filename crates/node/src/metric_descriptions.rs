@@ -98,6 +98,8 @@ describe! {
     watershed_disk_stalled_seconds: gauge;
     /// Events that were stored.
     watershed_events_accepted_total: counter by signal;
+    /// Events that the rules of policies have dropped.
+    watershed_events_dropped_total: counter by signal;
     /// Events that were recognised as retries.
     watershed_events_duplicate_total: counter by signal;
     /// Invalid records in requests that were otherwise accepted.
@@ -109,7 +111,7 @@ describe! {
     /// Events in the hot tier.
     watershed_hot_events: gauge by shard;
     /// Input that was accepted with a warning. kind: dropped_attribute, truncated_value,
-    /// clamped_timestamp, epoch_timestamp, unknown_field, base64_id, unknown_table, placeholder_id, split_span.
+    /// clamped_timestamp, epoch_timestamp, unknown_field, base64_id, unknown_table, placeholder_id, split_span, near_quota.
     watershed_ingest_warnings_total: counter by signal, kind;
     /// Size of the lake's caches on disk. `kind`: data, filters.
     watershed_lake_cache_disk_bytes: gauge by kind;
@@ -174,6 +176,8 @@ describe! {
     watershed_rule_queries_for_leader_total: counter;
     /// Alert rules that fail or are more than a minute behind, and groups that cannot be loaded or stored.
     watershed_rules_unhealthy: gauge;
+    /// 1 if the settings were invalid at the last SIGHUP.
+    watershed_settings_reload_failed: gauge;
     /// 1 if the local replica is in contact with a leader (without a local replica: if there is a
     /// quorum).
     watershed_shard_has_leader: gauge by shard;

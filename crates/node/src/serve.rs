@@ -1,6 +1,7 @@
 //! One node from its settings to its end.
 
 mod lifecycle;
+mod reload;
 mod waiting;
 
 use std::net::SocketAddr;
@@ -12,7 +13,8 @@ use anyhow::Context as _;
 use futures::future::{BoxFuture, LocalBoxFuture};
 use tokio_util::sync::CancellationToken;
 use tonic_health::ServingStatus;
-use watershed_access::{Auth, lost_keys};
+use tonic_health::server::HealthReporter;
+use watershed_access::{Auth, Rate, Rates, lost_keys};
 use watershed_actors::{DiskSpace, Node, Settings, Threshold};
 use watershed_backup::{Adoption, Copier};
 use watershed_lake::Lake;
@@ -20,7 +22,6 @@ use watershed_memory::MemoryBudget;
 use watershed_protocols::{HttpSettings, Port, grpc_router, http_router, postgres, set_health};
 use watershed_query::{Engine, Limits, SpillSettings};
 use watershed_service::{ClusterShards, IntakeLimits, Parts, Service};
-use watershed_sources::redact::Redactions;
 use watershed_storage::{DataFolder, identity, open_lake, prepare_in_cluster, recorded};
 use watershed_streams::Streams;
 use watershed_supervision::{essential, failure, restarted};
@@ -30,6 +31,7 @@ use crate::config::Config;
 use crate::listen::Server;
 use crate::telemetry;
 use crate::tls::Tls;
+pub use reload::Reloads;
 
 /// Where a node that started can be reached.
 #[derive(Clone, Debug)]
@@ -68,18 +70,22 @@ impl Started {
 pub fn serve<'a>(
     config: Config,
     shutdown: BoxFuture<'a, ()>,
+    reloads: Reloads,
     started: &'a dyn Fn(&Started),
 ) -> LocalBoxFuture<'a, anyhow::Result<()>> {
     // The body of an `async fn` is compiled into each crate that awaits it; a boxed one only here.
-    Box::pin(run(config, shutdown, started))
+    Box::pin(run(config, shutdown, reloads, started))
 }
 
 async fn run(
     config: Config,
     mut shutdown: BoxFuture<'_, ()>,
+    reloads: Reloads,
     started: &dyn Fn(&Started),
 ) -> anyhow::Result<()> {
-    let (intake, access, storage) = (intake(&config)?, config.access()?, config.storage()?);
+    // Their files are checked before the start, which may take long.
+    reload::settings(&config, &config, "")?;
+    let (access, storage) = (config.access()?, config.storage()?);
     let folder = DataFolder::open(&storage)?;
     identity::check_folder(&config.data_dir)?;
     for warning in config.retention_warnings() {
@@ -113,30 +119,26 @@ async fn run(
     let (auth, drain) = (Auth::start(access, &node), CancellationToken::new());
     let streams = streams(&config, &node, &engine, drain.child_token())?;
     let scheme = if config.has_tls() { "https" } else { "http" };
-    let service = Service::new(Parts {
+    let own_url = format!("{scheme}://{}", server.address(Port::Http));
+    let parts = Parts {
         auth: auth.clone(),
         node: node.clone(),
         lake: lake.clone(),
         is_lake_new: folder.is_lake_new(),
         engine: engine.clone(),
         streams: streams.clone(),
-        intake,
-        notifier: config
-            .alerts
-            .notifier(&format!("{scheme}://{}", server.address(Port::Http)))?,
+        intake: intake(&config),
+        usage_folder: config.data_dir.join("usage"),
+        usage_interval: config.lake.usage_interval.0,
         are_rules_paused: config.alerts.paused,
         drain: drain.clone(),
-    });
+    };
+    let service = Service::new(parts, reload::settings(&config, &config, &own_url)?);
     let http = http_settings(&config, &server, move |is_ready| {
         gauges.update(is_ready);
         metrics.render()
     });
-    let (grpc, health) = grpc_router(&service)?;
-    lifecycle::report(&health, node.operator().health().is_ready()).await;
-    server.route(Port::Grpc, grpc);
-    server.route(Port::Http, http_router(&service, http));
-    let postgres = postgres::Server::new(service.clone());
-    server.admit_postgres(Arc::new(move || Ok(postgres.clone())));
+    let health = route(&server, &service, http, &node).await?;
     started(&Started {
         pg_addr: server.pg_addr,
         grpc_addr: server.address(Port::Grpc),
@@ -152,6 +154,8 @@ async fn run(
         never = restarted("health", || lifecycle::watch(&node, &health)) => match never {},
         never = restarted("contact", || lifecycle::watch_contact(&node, &streams)) => match never {},
         never = restarted("rules", || service.run_rules()) => match never {},
+        never = restarted("usage", || service.record_usage()) => match never {},
+        never = reload::follow(reloads, &config, &own_url, &service) => match never {},
         never = restarted("states", || engine.keep_states_ready()) => match never {},
         never = restarted("control-copy", || async { copier.lock().await.run().await }) => match never {},
         gone = essential("data-folder", folder.watch(&node, lake.as_deref())) => Err(gone),
@@ -165,15 +169,29 @@ async fn run(
         .into_inner()
         .finish(config.drain_timeout.0 / 10)
         .await;
-    lifecycle::shut_down(
-        &node,
-        server,
-        auth.stop(),
-        config.drain_timeout.0,
-        ended.is_ok(),
-    )
-    .await;
+    let records = async {
+        service.save_usage().await;
+        auth.stop().await;
+    };
+    let timeout = config.drain_timeout.0;
+    lifecycle::shut_down(&node, server, records, timeout, ended.is_ok()).await;
     ended
+}
+
+/// Gives the ports their routers.
+async fn route(
+    server: &Server,
+    service: &Service,
+    http: HttpSettings,
+    node: &Node,
+) -> anyhow::Result<HealthReporter> {
+    let (grpc, health) = grpc_router(service)?;
+    lifecycle::report(&health, node.operator().health().is_ready()).await;
+    server.route(Port::Grpc, grpc);
+    server.route(Port::Http, http_router(service, http));
+    let postgres = postgres::Server::new(service.clone());
+    server.admit_postgres(Arc::new(move || Ok(postgres.clone())));
+    Ok(health)
 }
 
 fn http_settings(
@@ -213,15 +231,12 @@ pub fn check_access(config: &Config) -> anyhow::Result<Vec<String>> {
     Ok(warnings.chain(unencrypted).collect())
 }
 
-fn intake(config: &Config) -> anyhow::Result<IntakeLimits> {
-    Ok(IntakeLimits {
-        redactions: Arc::new(Redactions::new(&config.redaction).context("redaction")?),
-        records: config.limits.records()?,
-        rates: config.limits.rates()?,
+fn intake(config: &Config) -> IntakeLimits {
+    IntakeLimits {
+        rates: Rates::new(Rate::default(), config.limits.burst.0),
         request_bytes_max: config.limits.request_size.0,
-        visitors: config.visitors.load()?,
         placeholders: config.persons.placeholders(),
-    })
+    }
 }
 
 fn streams(

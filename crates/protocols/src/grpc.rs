@@ -13,6 +13,7 @@ mod live;
 mod lookup;
 mod objects;
 mod otlp;
+mod policies;
 mod publish;
 mod query;
 pub mod raw;
@@ -26,6 +27,7 @@ use watershed_client::services::cluster_service_server::ClusterServiceServer;
 use watershed_client::services::key_service_server::KeyServiceServer;
 use watershed_client::services::lake_service_server::LakeServiceServer;
 use watershed_client::services::object_service_server::ObjectServiceServer;
+use watershed_client::services::policy_service_server::PolicyServiceServer;
 use watershed_client::services::query_service_server::QueryServiceServer;
 use watershed_schema::limits::MESSAGE_BYTES_MAX;
 use watershed_service::Service;
@@ -53,5 +55,6 @@ pub(crate) fn routes(service: &Service) -> anyhow::Result<Routes> {
         .add_service(KeyServiceServer::new(api()))
         .add_service(LakeServiceServer::new(api()))
         .add_service(ObjectServiceServer::new(api()))
+        .add_service(PolicyServiceServer::new(api()))
         .add_service(QueryServiceServer::new(api()).max_encoding_message_size(MESSAGE_BYTES_MAX)))
 }

@@ -1,6 +1,7 @@
 //! A `WHERE` condition over one event: compiled once, evaluated on rows as they arrive.
 
 mod needs;
+mod set;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use crate::runtime::{Scope, check_cancelled};
 use crate::semantics::ids;
 use crate::sql::guard;
 use crate::{computed, session};
+pub use set::Conditions;
 
 /// Longest text of a condition, bytes.
 const TEXT_BYTES_MAX: usize = 8 << 10;

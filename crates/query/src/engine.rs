@@ -60,6 +60,7 @@ pub struct Engine {
     pub(crate) shutdown: CancellationToken,
     /// Whether `EXPLAIN` may show files and metrics, which describe the rows of all tenants.
     pub(crate) shows_storage: bool,
+    pub(crate) usage: Option<Arc<dyn crate::UsageSource>>,
     pub(crate) frame: Option<Arc<Frame>>,
     pub(crate) postgres: Option<Arc<postgres::Session>>,
     pub(crate) distribution: Option<Arc<Distribution>>,
@@ -88,12 +89,20 @@ impl Engine {
             eviction: Arc::default(),
             shutdown: CancellationToken::new(),
             shows_storage: false,
+            usage: None,
             frame: None,
             postgres: None,
             distribution: None,
             overflow: Overflow::default(),
             switches: Switches::default(),
         }
+    }
+
+    /// The same engine, with the table function `usage`.
+    #[must_use]
+    pub fn with_usage(mut self, source: Arc<dyn crate::UsageSource>) -> Self {
+        self.usage = Some(source);
+        self
     }
 
     /// The same engine, drawing on the node's memory budget.

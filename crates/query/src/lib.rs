@@ -52,10 +52,11 @@ mod spill;
 mod sql;
 mod states;
 mod upstream;
+mod usage;
 
 pub use analysis::json_paths::JsonPathsRequest;
 pub use analysis::range::time_bounds;
-pub use condition::Condition;
+pub use condition::{Condition, Conditions};
 pub use engine::{Engine, Limits};
 pub use error::{ErrorKind, QueryError, SearchIncomplete};
 pub use frame::Frame;
@@ -76,3 +77,4 @@ pub use runtime::width::of_batch as batch_bytes;
 pub use search_text::{SearchTerm, search_condition, search_field, search_terms};
 pub use series_cache::MetricSettings;
 pub use sql::{Description, Encoder, Param, ParquetWriter, Rows, SqlQuery};
+pub use usage::UsageSource;

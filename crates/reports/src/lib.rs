@@ -1,4 +1,4 @@
-//! The product's reports: services, errors, log patterns, outliers, analytics, people and web vitals.
+//! The product's reports: services, errors, log patterns, outliers, analytics, people, web vitals and sizes.
 //!
 //! **Invariant:** a figure has one definition. What one event is, such as a request or an error, is a
 //! computed column of the query engine. What is made of many events is here, and the console, MCP,
@@ -10,6 +10,7 @@
 
 mod analytics;
 pub mod errors;
+mod largest;
 pub mod measures;
 pub mod outliers;
 pub mod patterns;

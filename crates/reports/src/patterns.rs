@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_grouping::Pattern;
 use watershed_query::QueryError;
+use watershed_schema::proto::Largest;
 use watershed_sources::LEVELS;
 
 use crate::Reader;
@@ -74,6 +75,19 @@ struct Row {
 struct Example {
     template: String,
     example: String,
+}
+
+impl LogPatterns {
+    /// Each pattern, as if all its messages were as long as its example.
+    pub(crate) fn sizes(self) -> Vec<Largest> {
+        let size = |pattern: LogPattern| Largest {
+            name: pattern.template,
+            events: pattern.count,
+            bytes: pattern.count * pattern.example.len() as u64,
+            search: format!("is_log:true {}", pattern.search),
+        };
+        self.patterns.into_iter().map(size).collect()
+    }
 }
 
 impl Reader {

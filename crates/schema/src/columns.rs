@@ -75,6 +75,12 @@ macro_rules! columns {
         }
 
         impl Column {
+    /// Whether storage needs it in every event, so that no rule may remove it.
+    #[must_use]
+    pub fn is_essential(self) -> bool {
+        self.required() || self == Self::Timestamp || self.spec().origin == Origin::System
+    }
+
             /// All, by field id.
             pub const ALL: &'static [Self] = &[$(Self::$variant,)*];
             const SPECS: &'static [Spec] = &[$(Spec {

@@ -72,7 +72,7 @@ pub const COMPUTED: &[Computed] = &[
     column(
         "sample_weight",
         Kind::Float,
-        "the number of events that it represents; above 1 for a sampled span",
+        "the number of events that it represents; above 1 for a sampled one",
     ),
     column(
         "http_route",

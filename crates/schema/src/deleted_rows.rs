@@ -32,14 +32,29 @@ pub enum DeletedRows {
         #[serde(default)]
         traces: BTreeSet<String>,
     },
+    /// Those at these [positions](Self::position).
+    Positions(BTreeSet<u64>),
 }
 
 impl DeletedRows {
+    /// The sequence numbers of one shard among positions.
+    pub const SHARD_POSITIONS: u64 = 1 << 48;
+
+    /// A row's `_shard` and `_seq` as one number.
+    #[must_use]
+    pub fn position(shard: i64, seq: i64) -> u64 {
+        (shard.unsigned_abs().saturating_mul(Self::SHARD_POSITIONS))
+            .saturating_add(seq.unsigned_abs())
+    }
+
     /// The selection of a request.
     #[must_use]
     pub fn of(request: &proto::PeerDeleteFilter) -> Self {
         let ids = request.more_actors.iter().chain([&request.actor]).cloned();
         match &request.person {
+            _ if !request.positions.is_empty() => {
+                Self::Positions(request.positions.iter().copied().collect())
+            }
             Some(person) => Self::Persons {
                 users: ids.collect(),
                 anonymous_ids: person.anonymous_ids.iter().cloned().collect(),
@@ -55,11 +70,11 @@ impl DeletedRows {
         }
     }
 
-    /// Every selected row has one of the values in its column, unless all rows are selected.
+    /// Every selected row has one of the values in its column, unless all rows or positions are selected.
     #[must_use]
     pub fn keys(&self) -> Vec<(Column, &BTreeSet<String>)> {
         let mut keys = match self {
-            Self::All => Vec::new(),
+            Self::All | Self::Positions(_) => Vec::new(),
             Self::Actors(ids) => vec![(Column::ActorId, ids), (Column::AnonymousId, ids)],
             Self::Workflows(ids) => vec![(Column::WorkflowId, ids)],
             Self::Persons {
@@ -84,6 +99,7 @@ impl DeletedRows {
     pub fn columns(&self) -> &'static [Column] {
         match self {
             Self::All => &[],
+            Self::Positions(_) => &[Column::Shard, Column::Sequence],
             Self::Actors(_) => &[Column::ActorId, Column::AnonymousId],
             Self::Workflows(_) => &[Column::WorkflowId],
             Self::Persons { traces, .. } if !traces.is_empty() => &[
@@ -102,12 +118,13 @@ impl DeletedRows {
         }
     }
 
-    /// Whether the row with these texts is selected.
+    /// Whether the row with these texts is selected. Texts show no position.
     pub fn matches<'a>(&self, text: impl Fn(Column) -> Option<&'a str>) -> bool {
         let is_in =
             |column, ids: &BTreeSet<String>| text(column).is_some_and(|id| ids.contains(id));
         match self {
             Self::All => true,
+            Self::Positions(_) => false,
             Self::Actors(ids) => is_in(Column::ActorId, ids) || is_in(Column::AnonymousId, ids),
             Self::Workflows(ids) => is_in(Column::WorkflowId, ids),
             Self::Persons {

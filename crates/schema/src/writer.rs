@@ -2,7 +2,7 @@
 
 use crate::identity::Identity;
 use crate::wire;
-use crate::{Column, Kind};
+use crate::{Column, Kind, Value};
 
 /// The values of a row that the header and the filters need, collected while it is written.
 #[derive(Clone, Copy, Debug, Default)]
@@ -113,6 +113,18 @@ impl EventWriter<'_> {
         fill(&mut KeyValueWriter { out: self.out });
         wire::end_nested(self.out, list);
         wire::end_nested(self.out, payload);
+    }
+
+    /// A value as a row has it.
+    pub fn value(&mut self, column: Column, value: Value<'_>) {
+        match value {
+            Value::Int(number) => self.int(column, number),
+            Value::Float(number) => self.float(column, number),
+            Value::Bool(truth) => self.bool(column, truth),
+            Value::Text(text) => self.str(column, text),
+            Value::Bytes(bytes) => self.bytes(column, bytes),
+            Value::Payload(payload) => self.payload(column, payload),
+        }
     }
 
     /// A `Payload` column as an encoded [`crate::proto::Payload`], byte for byte.

@@ -118,7 +118,7 @@ impl Service {
     /// Checks destinations, searches and statements, and returns warnings. A key that may only edit
     /// learns nothing here, because the statements are planned but not run.
     async fn check_rules(&self, tenant: &TenantId, group: &Group) -> Result<Vec<String>, Refusal> {
-        let (names, mut warnings) = (self.parts.notifier.names(tenant.as_str()), Vec::new());
+        let (names, mut warnings) = (self.settings().notifier.names(tenant.as_str()), Vec::new());
         let evaluator = Evaluator::new(self, tenant.clone(), &Share::new(self.memory()));
         for rule in self.new_rules(group).await? {
             let place = format!("group {:?}: rule {:?}", group.name, rule.name);

@@ -1,5 +1,7 @@
 //! The deletion of a tenant's rows, and their count.
 
+mod matching;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -14,6 +16,7 @@ use watershed_schema::{Column, DeletedRows};
 use crate::Service;
 use crate::failure::Failures;
 use crate::sql::Statement;
+use matching::Matching;
 
 const COUNT_ATTEMPTS: usize = 3;
 /// The most actors or persons of one deletion.
@@ -39,6 +42,8 @@ pub enum RowsToDelete {
     PersonsWithTraces(Vec<String>),
     /// The name of an import.
     Import(String),
+    /// Those that a search finds.
+    Matching(proto::DeleteMatchingRequest),
 }
 
 /// The jobs of a deletion that are left. A public key can link any number of ids to a
@@ -51,6 +56,7 @@ struct Jobs {
     after_trace: Option<String>,
     after_session: String,
     after_device: String,
+    matching: Option<Matching>,
 }
 
 impl Service {
@@ -73,11 +79,23 @@ impl Service {
                 caller.audit_detail("traces", true);
             }
             RowsToDelete::Import(name) => caller.audit_detail("import", name.clone()),
+            // The search may name the secret that is to be deleted.
+            RowsToDelete::Matching(request) => caller.audit_detail(
+                "search_range",
+                [request.from_us, request.to_us]
+                    .map(watershed_reports::time)
+                    .to_vec(),
+            ),
         }
         let (mut jobs, failures) = (self.jobs(caller, rows)?, Failures::of(caller));
         if jobs.after_trace.is_some() && !self.parts.node.deletes_traces() {
             return Err(Refusal::Unavailable(
                 "deleting the traces of a person needs release 0.1.3 on all nodes".to_owned(),
+            ));
+        }
+        if jobs.matching.is_some() && !self.parts.node.has_policies() {
+            return Err(Refusal::Unavailable(
+                "deleting by a search needs release 0.1.3 on all nodes".to_owned(),
             ));
         }
         let mut steps = Vec::<proto::UpkeepStep>::new();
@@ -134,6 +152,9 @@ impl Service {
         rows: RowsToDelete,
     ) -> Result<proto::CountRowsToDeleteResponse, Refusal> {
         let mut jobs = self.jobs(caller, rows)?;
+        if let Some(matching) = &jobs.matching {
+            return self.count_matching(caller, matching).await;
+        }
         let mut total = proto::CountRowsToDeleteResponse::default();
         while let Some(filter) = Box::pin(self.next_job(caller, &mut jobs)).await? {
             let counted = self.count_job(caller, &filter).await?;
@@ -207,7 +228,13 @@ impl Service {
         let tenant = caller.tenant_for(Access::Admin)?.as_str().to_owned();
         let is_import = matches!(rows, RowsToDelete::Import(_));
         let has_traces = matches!(rows, RowsToDelete::PersonsWithTraces(_));
+        let mut matching = None;
         let (mut ids, persons) = match rows {
+            RowsToDelete::Matching(request) => {
+                matching = Some(Matching::new(&request)?);
+                // No row has this actor. Without one, a filter that lost its positions would select all rows.
+                (vec![uuid::Uuid::new_v4().to_string()], Vec::new())
+            }
             RowsToDelete::All => Default::default(),
             RowsToDelete::Import(name) => (vec![name], Vec::new()),
             RowsToDelete::Actors(ids) => (checked("actors", ids)?, Vec::new()),
@@ -226,6 +253,7 @@ impl Service {
             person: None,
             is_import,
             more_actors: ids,
+            positions: Vec::new(),
         };
         Ok(Jobs {
             last: Some(last),
@@ -233,6 +261,7 @@ impl Service {
             after_trace: has_traces.then(String::new),
             after_session: String::new(),
             after_device: String::new(),
+            matching,
         })
     }
 
@@ -242,6 +271,11 @@ impl Service {
         caller: &Caller,
         jobs: &mut Jobs,
     ) -> Result<Option<PeerDeleteFilter>, Refusal> {
+        if let Some((matching, last)) = jobs.matching.as_mut().zip(jobs.last.clone()) {
+            let positions = self.next_positions(caller, matching).await?;
+            jobs.last.take_if(|_| matching.is_done());
+            return Ok((!positions.is_empty()).then_some(PeerDeleteFilter { positions, ..last }));
+        }
         let Some(last) = jobs.last.as_ref().filter(|_| !jobs.persons.is_empty()) else {
             return Ok(jobs.last.take());
         };

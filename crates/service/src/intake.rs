@@ -2,27 +2,26 @@
 
 use std::net::IpAddr;
 use std::path::Path;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use uuid::Uuid;
-use watershed_access::{Access, Caller, Rates, Refusal};
+use watershed_access::{Access, Caller, Rate, Rates, Refusal};
 use watershed_actors::priority::{ORDINARY_BYTES_MAX, PRIORITY};
 use watershed_actors::{Appended, IngestError, Permit, now_us};
 use watershed_memory::{BRIEF_WAIT, Purpose};
 use watershed_schema::limits::BATCH_BYTES_MAX;
-use watershed_schema::{Placeholders, TenantId};
+use watershed_schema::{EventBatch, Placeholders, TenantId};
 use watershed_sources::otlp::{self, Signal};
-use watershed_sources::redact::Redactions;
 use watershed_sources::registry::{Endpoint, Protocol, Source};
 use watershed_sources::{
-    Context, Countries, InvalidRequest, Origin, RecordLimits, Rejects, Transformed, Warning,
-    Warnings, Written, native,
+    Context, InvalidRequest, Origin, Rejects, Transformed, Warning, Warnings, Written, native,
 };
+use watershed_usage::{Day, Tally};
 
-use crate::Service;
+use crate::enforcement::Policies;
 use crate::reserved::Reserved;
+use crate::{Service, Settings};
 
 /// Memory for the rows and the log entry of a request, as a multiple of its plain size.
 const DECODED_FACTOR: usize = 3;
@@ -74,30 +73,35 @@ impl Format {
     }
 }
 
-/// The settings that apply to ingest requests.
+/// The settings of ingest that need a restart.
 pub struct IntakeLimits {
-    pub redactions: Arc<Redactions>,
-    pub records: RecordLimits,
-    /// The rate limits of tenants.
+    /// The debts of tenants. Their limits come from their policies.
     pub rates: Rates,
     /// The setting `limits.request_size`.
     pub request_bytes_max: usize,
-    pub visitors: Visitors,
     pub placeholders: Placeholders,
 }
 
-/// The settings `[visitors]`.
-#[derive(Default)]
-pub struct Visitors {
-    pub country_header: Option<String>,
-    pub address_header: Option<String>,
-    pub countries: Option<Arc<Countries>>,
+/// A tenant that is within its limits.
+struct Writer {
+    tenant: TenantId,
+    policies: Policies,
+    rates: Rates,
+    quota_warning: Option<String>,
+}
+
+/// The result of decoding, besides the batches.
+struct Decoded {
+    rejects: Rejects,
+    warnings: Warnings,
+    written: Written,
+    received: Tally,
 }
 
 /// The result of a request that was served.
 #[derive(Clone, Debug)]
 pub struct Receipt {
-    /// Events that are durable, including recognised retries.
+    /// Events that are durable, including recognised retries, and those that a policy has dropped.
     pub accepted: u64,
     /// The recognised retries.
     pub duplicates: u64,
@@ -112,7 +116,7 @@ impl Service {
         let checked = if self.parts.drain.is_cancelled() {
             Err(Refusal::Unavailable("the node is draining".to_owned()))
         } else {
-            self.writer(caller)
+            self.writer(caller, &self.settings()).map(drop)
         };
         checked.inspect_err(|refusal| format.count_refusal(refusal))?;
         Ok(self.parts.intake.request_bytes_max)
@@ -138,7 +142,7 @@ impl Service {
         peer: Option<IpAddr>,
         header: impl Fn(&str) -> Option<&'a str>,
     ) -> Origin {
-        let visitors = &self.parts.intake.visitors;
+        let visitors = &self.settings().visitors;
         let forwarded = visitors.address_header.as_deref().and_then(&header);
         Origin {
             user_agent: header("user-agent").map(str::to_owned),
@@ -171,12 +175,27 @@ impl Service {
         result.inspect_err(|refusal| format.count_refusal(refusal))
     }
 
-    /// The tenant that the caller writes to, while both are within their rate limits.
-    fn writer(&self, caller: &Caller) -> Result<TenantId, Refusal> {
-        let tenant = caller.tenant_for(Access::Ingest)?;
+    /// The tenant that the caller writes to, while both are within their limits.
+    fn writer(&self, caller: &Caller, settings: &Settings) -> Result<Writer, Refusal> {
+        let (tenant, node) = (caller.tenant_for(Access::Ingest)?, &self.parts.node);
         caller.check_quota()?;
-        self.parts.intake.rates.check(&tenant)?;
-        Ok(tenant)
+        // The transitions of an alert about a quota must be stored.
+        let policies = match caller.is_internal() {
+            true => Policies::default(),
+            false => self.policies.of(&node.cluster(), &tenant)?,
+        };
+        let limits = policies.limits(&tenant, &settings.bounds);
+        let [events, bytes] = [limits.events_per_second, limits.bytes_per_second]
+            .map(|limit| limit.unwrap_or_default().0);
+        let rates = self.parts.intake.rates.at(Rate { events, bytes });
+        rates.check(&tenant)?;
+        let quota_warning = self.quotas.check(node, &tenant, &limits)?;
+        Ok(Writer {
+            tenant,
+            policies,
+            rates,
+            quota_warning,
+        })
     }
 
     /// Waits briefly for a place in the write queue and for the memory to decode a request.
@@ -204,47 +223,46 @@ impl Service {
         body: Bytes,
         idempotency_key: Option<Vec<u8>>,
     ) -> Result<Receipt, Refusal> {
-        // Concurrent uploads have all passed the first check of the rates.
-        let (owner, limits) = (self.writer(caller)?, &self.parts.intake);
+        // Concurrent uploads have all passed the first check of the limits.
+        let settings = self.settings();
+        let writer = self.writer(caller, &settings)?;
+        writer.policies.prepare(&self.parts.engine).await?;
         let permit = self.permit(format, body.len()).await?;
-        let (since, bytes) = (Instant::now(), body.len());
+        let since = Instant::now();
         let context = Context {
             idempotency_key,
             numbers_ids: self.parts.node.accepts_numbered_ids(),
             has_series: self.parts.node.accepts_series(),
             has_targets: self.parts.node.accepts_targets(),
-            limits: limits.records,
+            limits: settings.records,
             origin,
-            placeholders: limits.placeholders.clone(),
-            ..Context::new(owner.clone(), now_us(), Uuid::now_v7().to_string())
+            placeholders: self.parts.intake.placeholders.clone(),
+            ..Context::new(writer.tenant.clone(), now_us(), Uuid::now_v7().to_string())
         };
-        let (redactions, reserved) = (Arc::clone(&limits.redactions), Reserved::of(caller));
-        let decode = move || match format.decode(&body, &context) {
-            Ok(mut decoded) => {
-                if let Some(redaction) = redactions.for_tenant(&context.tenant) {
+        let (reserved, of_key) = (Reserved::of(caller), caller.quota());
+        let decode = move || {
+            let decoded = format.decode(&body, &context).map(|mut decoded| {
+                if let Some(redaction) = settings.redactions.for_tenant(&context.tenant) {
                     decoded = redaction.apply(decoded);
                 }
-                decoded = reserved.apply(decoded);
-                let batches = decoded.batch.into_iter().chain(decoded.overflow).collect();
-                (
-                    Ok((decoded.rejects, decoded.warnings, decoded.written)),
-                    batches,
-                )
-            }
-            Err(error) => (Err(error), Vec::new()),
-        };
-        // Charged while decoding, because the events are stored even if the client disconnects.
-        let accounts = [Some((limits.rates.clone(), owner)), caller.quota()];
-        let decode = move || {
-            let (output, batches): (_, Vec<watershed_schema::EventBatch>) = decode();
-            let events = batches
+                reserved.apply(decoded)
+            });
+            // Charged while decoding, because the events are stored even if the client disconnects.
+            let batches = decoded
                 .iter()
-                .map(|batch| u64::from(batch.header().rows))
-                .sum();
-            for (rates, account) in accounts.into_iter().flatten() {
-                rates.spent(&account, events, bytes);
+                .flat_map(|one| one.batch.iter().chain(&one.overflow));
+            let events = batches.map(|batch| batch.len() as u64).sum();
+            for (rates, account) in of_key
+                .into_iter()
+                .chain([(writer.rates.clone(), context.tenant)])
+            {
+                rates.spent(&account, events, body.len());
             }
-            (output, batches)
+            let decoded = decoded.map_err(|error| Refusal::Invalid(error.to_string()));
+            match decoded.and_then(|decoded| writer.obey(decoded)) {
+                Ok((decoded, batches)) => (Ok(decoded), batches),
+                Err(refusal) => (Err(refusal), Vec::new()),
+            }
         };
         let ingested = self.parts.node.ingest(decode, permit).await;
         let ingested = ingested.map_err(|error| match error {
@@ -252,32 +270,62 @@ impl Service {
             // Senders do not repeat such a request.
             IngestError::Panicked => Refusal::Internal(error.to_string()),
         })?;
-        let events = ingested.appended.events + ingested.appended.duplicates;
-        let (rejects, warnings, written) = ingested
-            .output
-            .map_err(|error| Refusal::Invalid(error.to_string()))?;
+        let (appended, decoded) = (ingested.appended, ingested.output?);
+        let events = appended.events + appended.duplicates;
+        let dropped: u64 = decoded
+            .received
+            .iter()
+            .map(|(_, counts)| counts.dropped.events)
+            .sum();
         match ingested.error {
             Some(error) if events == 0 => Err(error.into()),
             // 429 would promise that nothing was written.
             Some(error) => Err(Refusal::Unavailable(format!(
                 "{error}, after {events} events were stored; send the request again"
             ))),
-            None if events == 0 && rejects.count > 0 => Err(Refusal::Invalid(format!(
-                "no record was taken: {}",
-                rejects.summary()
-            ))),
+            None if events + dropped == 0 && decoded.rejects.count > 0 => Err(Refusal::Invalid(
+                format!("no record was taken: {}", decoded.rejects.summary()),
+            )),
             None => {
+                if appended.events > 0 || appended.duplicates == 0 {
+                    self.parts.node.meter().add(&decoded.received);
+                    metrics::counter!("watershed_events_dropped_total", "signal" => format.label())
+                        .increment(dropped);
+                }
                 let receipt = Receipt {
-                    accepted: events,
-                    duplicates: ingested.appended.duplicates,
-                    rejects,
-                    warnings,
-                    written,
+                    accepted: events + dropped,
+                    duplicates: appended.duplicates,
+                    rejects: decoded.rejects,
+                    warnings: decoded.warnings,
+                    written: decoded.written,
                 };
-                record_metrics(format.label(), ingested.appended, &receipt, since);
+                record_metrics(format.label(), appended, &receipt, since);
                 Ok(receipt)
             }
         }
+    }
+}
+
+impl Writer {
+    /// Applies the tenant's rules, and returns the batches that are left.
+    fn obey(self, decoded: Transformed) -> Result<(Decoded, Vec<EventBatch>), Refusal> {
+        let (today, mut received, mut batches) = (Day::of(now_us()), Tally::default(), Vec::new());
+        for batch in decoded.batch.into_iter().chain(decoded.overflow) {
+            batches.extend(self.policies.apply(batch, today, &mut received)?);
+        }
+        let (rejects, mut warnings, written) = (decoded.rejects, decoded.warnings, decoded.written);
+        if let Some(text) = self.quota_warning {
+            warnings.add(Warning::NearQuota, 1, || text);
+        }
+        Ok((
+            Decoded {
+                rejects,
+                warnings,
+                written,
+                received,
+            },
+            batches,
+        ))
     }
 }
 

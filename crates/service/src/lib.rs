@@ -14,6 +14,7 @@ mod cluster;
 mod dashboards;
 mod dead_letters;
 mod deletion;
+mod enforcement;
 mod errors;
 mod failure;
 mod hot_tier;
@@ -22,18 +23,26 @@ mod lake;
 mod metrics;
 mod objects;
 mod panels;
+mod policies;
+mod quota;
 mod reader;
 mod reports;
 mod reserved;
 mod ruler;
 mod scope;
+mod settings;
+mod sign_in;
 mod sql;
 mod status;
 mod subscriptions;
 mod traces;
+mod usage;
 
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
+use parking_lot::RwLock;
 use tokio_util::sync::CancellationToken;
 use watershed_actors::Node;
 use watershed_backup::Exporter;
@@ -46,9 +55,10 @@ pub use analytics::{Question, Reply};
 pub use dashboards::DashboardEntry;
 pub use deletion::RowsToDelete;
 pub use hot_tier::ClusterShards;
-pub use intake::{Format, IntakeLimits, Receipt, Visitors};
+pub use intake::{Format, IntakeLimits, Receipt};
 pub use panels::{PanelResult, PanelsRequest};
 pub use scope::to_json_within_limits;
+pub use settings::{Settings, Visitors};
 pub use sql::{Pieces, Prepared, Rows, Statement};
 pub use subscriptions::{LiveQuery, Subscriptions};
 pub use time_range::TimeRange;
@@ -87,7 +97,10 @@ pub struct Parts {
     pub engine: Engine,
     pub streams: Streams,
     pub intake: IntakeLimits,
-    pub notifier: Notifier,
+    /// The folder for this node's counts of received events.
+    pub usage_folder: PathBuf,
+    /// The setting `lake.usage_interval`.
+    pub usage_interval: Duration,
     /// The setting `alerts.paused`.
     pub are_rules_paused: bool,
     /// Cancelled when the node starts to shut down.
@@ -102,19 +115,45 @@ pub struct Service {
     engine: Arc<Engine>,
     backups: Arc<Exporter>,
     turns: Arc<scope::Turns>,
+    settings: Arc<RwLock<Arc<Settings>>>,
+    /// That of the notifier, which does not change.
+    external_url: Arc<str>,
+    policies: Arc<enforcement::Cache>,
+    quotas: Arc<quota::Quotas>,
+    usage_sources: usage::Sources,
 }
 
 impl Service {
     /// A service over the parts of a node.
     #[must_use]
-    pub fn new(parts: Parts) -> Self {
+    pub fn new(mut parts: Parts, settings: Settings) -> Self {
+        usage::load_meter(parts.node.meter(), &parts.usage_folder);
+        let usage_sources = usage::Sources {
+            node: parts.node.clone(),
+            lake: parts.lake.clone(),
+        };
+        parts.engine = parts.engine.with_usage(Arc::new(usage_sources.clone()));
         let backups = Exporter::new(parts.node.clone(), parts.lake.clone(), parts.drain.clone());
         Self {
             engine: Arc::new(parts.engine.clone()),
             parts: Arc::new(parts),
             backups: Arc::new(backups),
             turns: Arc::default(),
+            external_url: settings.notifier.external_url().into(),
+            settings: Arc::new(RwLock::new(Arc::new(settings))),
+            policies: Arc::default(),
+            quotas: Arc::default(),
+            usage_sources,
         }
+    }
+
+    fn settings(&self) -> Arc<Settings> {
+        Arc::clone(&self.settings.read())
+    }
+
+    /// Gives new settings to all later requests and notifications.
+    pub fn replace_settings(&self, settings: Settings) {
+        *self.settings.write() = Arc::new(settings);
     }
 
     fn with_engine(&self, engine: Engine) -> Self {

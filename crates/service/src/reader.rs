@@ -15,13 +15,19 @@ impl Service {
     /// The tenant whose events the caller may read.
     pub(crate) async fn reader(&self, caller: &Caller) -> Result<TenantId, Refusal> {
         let tenant = caller.tenant_for(Access::Query)?;
+        self.check_lake(caller).await?;
+        Ok(tenant)
+    }
+
+    /// Checks that the caller may read the lake at all.
+    pub(crate) async fn check_lake(&self, caller: &Caller) -> Result<(), Refusal> {
         if self.parts.is_lake_new
             && caller.is_before_first_key()
             && !self.parts.node.storage().is_lake_verified()
         {
             Box::pin(self.check_lake_owner()).await?;
         }
-        Ok(tenant)
+        Ok(())
     }
 
     /// Keeps a new, open node from serving another cluster's lake.

@@ -54,6 +54,7 @@ async fn start(dir: &std::path::Path) -> Service {
     };
     let access = AuthSettings {
         mode: AuthMode::On,
+        has_sign_in: false,
         admin_key: Some(AdminKey::new("admin_key", ADMIN_KEY).unwrap()),
         key_rate: Rate::default(),
         public_key_rate: Rate::default(),
@@ -61,25 +62,34 @@ async fn start(dir: &std::path::Path) -> Service {
         marker: Marker::of(dir),
         exposed: None,
     };
-    Service::new(Parts {
-        auth: Auth::start(access, &node),
-        streams: Streams::new(node.clone(), engine.clone(), 1, limits, drain.clone()),
-        intake: IntakeLimits {
-            redactions: Arc::new(Redactions::new(&Default::default()).unwrap()),
-            records: RecordLimits::default(),
-            rates: Rates::new(Rate::default(), BTreeMap::new(), burst),
-            request_bytes_max: 1 << 20,
-            visitors: Default::default(),
-            placeholders: Default::default(),
-        },
+    let settings = crate::Settings {
+        redactions: Redactions::new(&Default::default()).unwrap(),
+        records: RecordLimits::default(),
+        bounds: Default::default(),
+        visitors: Default::default(),
         notifier: Notifier::new(BTreeMap::new(), None, ""),
-        are_rules_paused: false,
-        lake: None,
-        is_lake_new: false,
-        node,
-        engine,
-        drain,
-    })
+        sign_in: None,
+    };
+    Service::new(
+        Parts {
+            auth: Auth::start(access, &node),
+            streams: Streams::new(node.clone(), engine.clone(), 1, limits, drain.clone()),
+            intake: IntakeLimits {
+                rates: Rates::new(Rate::default(), burst),
+                request_bytes_max: 1 << 20,
+                placeholders: Default::default(),
+            },
+            usage_folder: dir.join("usage"),
+            usage_interval: burst,
+            are_rules_paused: false,
+            lake: None,
+            is_lake_new: false,
+            node,
+            engine,
+            drain,
+        },
+        settings,
+    )
 }
 
 async fn authenticate(service: &Service, key: &str) -> Result<Caller, Refusal> {

@@ -85,6 +85,8 @@ pub enum Warning {
     PlaceholderId,
     /// A streaming tail sent the start and the end of a span in different requests.
     SplitSpan,
+    /// The tenant has used most of a daily quota.
+    NearQuota,
 }
 
 impl Warning {
@@ -101,6 +103,7 @@ impl Warning {
             Self::UnknownTable => "unknown_table",
             Self::PlaceholderId => "placeholder_id",
             Self::SplitSpan => "split_span",
+            Self::NearQuota => "near_quota",
         }
     }
 
@@ -122,6 +125,7 @@ impl Warning {
             Self::PlaceholderId => {
                 "placeholder ids were stored as sent but identify no person, see persons.placeholders"
             }
+            Self::NearQuota => "daily quota is nearly used, after which events are refused",
             Self::SplitSpan => {
                 "streamed tail events were stored without a span, send the start and the end of a span in one request of at most 65536 spans"
             }
@@ -145,8 +149,9 @@ impl Warnings {
     /// Later occurrences are only counted, so that they cost no formatting.
     const SAMPLED_MAX: u64 = 32;
 
+    /// Counts occurrences of a kind.
     #[cold]
-    pub(crate) fn add(&mut self, kind: Warning, count: u64, example: impl FnOnce() -> String) {
+    pub fn add(&mut self, kind: Warning, count: u64, example: impl FnOnce() -> String) {
         let position = self.0.iter().position(|tally| tally.kind == kind);
         let position = position.unwrap_or_else(|| {
             self.0.push(Tally {

@@ -124,6 +124,9 @@ pub fn span_kind(data: &str) -> u8 {
     kind.filter(|kind| *kind <= 5).unwrap_or(0)
 }
 
+/// The event types that can be sampled. Others are needed whole, or have no figures that could be weighted.
+pub const SAMPLED_TYPES: [&str; 4] = ["trace", "log", "tail", "snippet"];
+
 /// The number of spans that the one with this `data` represents. The threshold in OpenTelemetry's
 /// entry of the trace state is the share that was dropped, as the hexadecimal digits after the point.
 #[must_use]

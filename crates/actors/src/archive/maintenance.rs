@@ -6,6 +6,7 @@
 
 mod deletion;
 mod job;
+mod retention;
 mod scheduler;
 mod work;
 

@@ -13,6 +13,7 @@ use watershed_schema::proto::{
     PeerPropose, PeerRefusal, PeerScan, PeerTail, PeerTransfer, PeerVoters,
 };
 use watershed_schema::{EntryKind, EventBatch, GroupId, NodeId, Seq};
+use watershed_usage::Day;
 
 use super::Gateway;
 use super::refusal::{
@@ -81,6 +82,7 @@ impl Gateway {
             Method::Stage => self.stage().await,
             Method::Merge => self.merge(body).await,
             Method::DeadLetters => self.dead_letters(group).await,
+            Method::Usage => self.usage(body),
             Method::RecentIds => self.recent_ids(group).await,
             // The controller gives no work to a node that reports no replicas.
             Method::Replicas if self.local.is_stopping() => Ok(PeerAnswer::default()),
@@ -88,6 +90,16 @@ impl Gateway {
         };
         done.unwrap_or_else(|refusal| PeerAnswer {
             refusal: Some(refusal),
+            ..PeerAnswer::default()
+        })
+    }
+
+    fn usage(&self, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {
+        let request = watershed_schema::proto::PeerUsage::decode(body).map_err(invalid)?;
+        let days = Day(request.from_day)..=Day(request.to_day);
+        let tally = self.local.meter().read(&days, &request.tenants);
+        Ok(PeerAnswer {
+            usage: serde_json::to_vec(&tally).map_err(invalid)?.into(),
             ..PeerAnswer::default()
         })
     }

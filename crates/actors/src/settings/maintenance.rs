@@ -1,9 +1,9 @@
 //! Settings of lake maintenance.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use watershed_lake::{CompactionLimits, DeleteFilter, OrphanRule, SnapshotRetention};
+use watershed_lake::{CompactionLimits, OrphanRule, SnapshotRetention};
+use watershed_policy::Settings;
 
 /// The committer's maintenance jobs and their intervals.
 #[derive(Clone, Debug)]
@@ -20,10 +20,8 @@ pub struct Maintenance {
     pub orphans: OrphanRule,
     /// The interval of orphan removal; none: only on request.
     pub orphan_interval: Option<Duration>,
-    /// The retention of rows; none: unlimited.
-    pub retention: Option<Duration>,
-    /// The same for single tenants.
-    pub tenant_retention: BTreeMap<String, Option<Duration>>,
+    /// The retention in the settings, which policies can override.
+    pub retention: Settings,
     /// The interval at which retention is applied; none: never.
     pub retention_interval: Option<Duration>,
     /// The time after which a round commits what it has finished.
@@ -49,28 +47,9 @@ impl Default for Maintenance {
                 dry_run: false,
             },
             orphan_interval: None,
-            retention: None,
-            tenant_retention: BTreeMap::new(),
+            retention: Settings::default(),
             retention_interval: None,
             deadline: Duration::from_secs(60),
-        }
-    }
-}
-
-impl Maintenance {
-    /// The filter for rows that are past their retention.
-    pub(crate) fn too_old(&self, now_us: i64) -> DeleteFilter {
-        let end = |kept: Duration| {
-            now_us.saturating_sub(i64::try_from(kept.as_micros()).unwrap_or(i64::MAX))
-        };
-        let of_tenants = self
-            .tenant_retention
-            .iter()
-            .map(|(name, kept)| (name.clone(), kept.map(end)))
-            .collect();
-        DeleteFilter::Older {
-            than_us: self.retention.map(end),
-            of_tenants,
         }
     }
 }

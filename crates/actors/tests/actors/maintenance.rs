@@ -154,7 +154,7 @@ async fn what_is_too_old_goes_by_itself_and_snapshots_after_it() {
     let lake = lake(dir.path()).await;
     let second = Some(Duration::from_secs(1));
     let maintenance = Maintenance {
-        retention: Some(Duration::from_secs(3_600)),
+        retention: watershed_policy::Settings::of_retention(Some(Duration::from_secs(3_600)), []),
         retention_interval: second,
         snapshots: SnapshotRetention {
             age: Duration::ZERO,

@@ -23,6 +23,7 @@ pub(crate) const EXAMPLES: &str = "Examples:
   watershed lake maintain --dry-run
   watershed lake delete --tenant acme --person user-17 --dry-run
   watershed lake delete --tenant acme --person user-17 --person user-18
+  watershed lake delete --tenant acme --search 'message:\"sk_live_\"' --since 2d --dry-run
   watershed lake deletions --tenant acme";
 
 #[derive(Args)]
@@ -46,12 +47,14 @@ enum What {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Delete the rows of a tenant, of persons, of actors or of an import. Their files are removed after `lake.snapshot_retention`.
+    /// Delete the rows of a tenant, of persons, of actors, of an import or of a search. Their files are removed after `lake.snapshot_retention`.
     Delete {
         #[command(flatten)]
         target: Target,
         #[command(flatten)]
         rows: deletion::Rows,
+        #[command(flatten)]
+        range: deletion::Range,
         /// With persons: also the rows of their traces that name no person, such as a job's spans and logs.
         #[arg(long)]
         traces: bool,
@@ -81,9 +84,10 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         What::Delete {
             target,
             rows,
+            range,
             traces,
             dry_run,
-        } => print_steps(&deletion::run(&target, rows, traces, dry_run).await?),
+        } => print_steps(&deletion::run(&target, rows, range, traces, dry_run).await?),
         What::Deletions { target } => deletion::list(&target).await,
         What::MoveCatalog {
             warehouse,

@@ -1,7 +1,8 @@
-//! `watershed serve`: a node until SIGTERM or Ctrl-C.
+//! `watershed serve`: a node until SIGTERM or Ctrl-C. SIGHUP reloads its settings.
 
 use std::sync::atomic::Ordering;
 
+use futures::StreamExt as _;
 use watershed_node::Started;
 
 use super::settings::Flags;
@@ -23,6 +24,7 @@ pub(crate) fn run(flags: &Flags) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()?;
+    let hangups = signals::hangups(&runtime)?;
     let shutdown = signals::shutdown_signal_within(config.shutdown_limit())?;
     let ready = |started: &Started| {
         if is_json {
@@ -31,7 +33,14 @@ pub(crate) fn run(flags: &Flags) -> Result<(), Failure> {
             announce(started);
         }
     };
-    let served = runtime.block_on(watershed_node::serve(config, Box::pin(shutdown), &ready));
+    let flags = flags.clone();
+    let reloads = hangups.map(move |()| flags.reload());
+    let served = runtime.block_on(watershed_node::serve(
+        config,
+        Box::pin(shutdown),
+        Box::pin(reloads),
+        &ready,
+    ));
     // An abandoned archiving thread panics when it finds the timers gone; that is no failure.
     std::panic::set_hook(Box::new(|_| {}));
     // Dropping the runtime would wait indefinitely for a blocked thread.

@@ -61,6 +61,11 @@ impl Flags {
             .map_err(|error| Failure::Usage(error.into()))
     }
 
+    /// The same, after [`Self::load`] has accepted the flags.
+    pub(crate) fn reload(&self) -> Result<Config, watershed_node::ConfigError> {
+        Config::load(self.config.as_deref(), self.pairs().unwrap_or_default())
+    }
+
     /// Whether `log_format` is `json`, even if other settings are wrong.
     pub(crate) fn logs_json(&self) -> bool {
         Config::logs_json(self.config.as_deref(), self.pairs().unwrap_or_default())

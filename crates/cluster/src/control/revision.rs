@@ -11,7 +11,7 @@
 //! | 2 | 0.1.2 | the minimum, snapshots, objects, numbered event ids, deletion of persons and imports |
 //! | 3 | 0.1.2 | the pointers of the lake's tables, retention without a lake |
 //! | 4 | 0.1.2 | the series and ids of metric points |
-//! | 5 | 0.1.3 | generations of the routing, more shards, balanced placement, sleeping groups, ids of actions within their target, deletion of traces |
+//! | 5 | 0.1.3 | generations of the routing, more shards, balanced placement, sleeping groups, ids of actions within their target, deletion of traces, policies, usage, deletion by a search |
 
 use std::io;
 
@@ -39,6 +39,8 @@ pub const ROUTING_REVISION: u32 = 5;
 pub const TARGETS_REVISION: u32 = 5;
 /// The minimum that deleting the traces of a person needs: an older committer would leave them.
 pub const TRACES_REVISION: u32 = 5;
+/// The minimum that policies and deletion by a search need: older nodes would ignore both.
+pub const POLICIES_REVISION: u32 = 5;
 
 /// The minimum of a cluster whose oldest node has this revision; `None` before release 0.1.2.
 #[must_use]

@@ -1,18 +1,13 @@
-//! The file with a copy of the control state, beside the owner file. No orphan rule matches its name.
+//! The file with a copy of the control state, beside the owner file.
 
 use std::time::SystemTime;
 
 use bytes::Bytes;
-use object_store::ObjectStoreExt as _;
 
-use crate::format::side_files::{is_inside_data, path};
 use crate::integrity::{local_path, peek};
-use crate::storage::failed;
 use crate::{Lake, LakeError, Pinned};
 
 const NAME: &str = "_control.bin";
-/// Far more than the limits of keys and stored objects allow.
-const BYTES_MAX: u64 = 256 << 20;
 
 impl Lake {
     /// Pins the shared table if it exists, without creating or changing anything.
@@ -28,8 +23,7 @@ impl Pinned {
     /// The location of the control file of the shared table.
     #[must_use]
     pub fn control_path(&self) -> String {
-        let table = self.table.metadata();
-        path(table, NAME, is_inside_data(table))
+        self.side_file_path(NAME)
     }
 
     /// Returns the content of the control file, and the time at which it was written.
@@ -37,20 +31,7 @@ impl Pinned {
     /// # Errors
     /// When the storage fails or the file is too large.
     pub async fn read_control(&self) -> Result<Option<(Bytes, SystemTime)>, LakeError> {
-        let path = self.control_path();
-        let place = self.place(&path)?;
-        let file = match place.store.get(&place.key).await {
-            Err(object_store::Error::NotFound { .. }) => return Ok(None),
-            file => file.map_err(|error| failed(&path, error))?,
-        };
-        let (bytes, written) = (file.meta.size, file.meta.last_modified);
-        if bytes > BYTES_MAX {
-            return Err(LakeError::Foreign(format!(
-                "{path} has {bytes} bytes, limit {BYTES_MAX}: delete it"
-            )));
-        }
-        let content = file.bytes().await.map_err(|error| failed(&path, error))?;
-        Ok(Some((content, written.into())))
+        self.read_side_file(NAME).await
     }
 
     /// Replaces the control file atomically.
@@ -63,7 +44,6 @@ impl Pinned {
         if let Some(partial) = local_path(&format!("{path}#1")) {
             drop(std::fs::remove_file(partial));
         }
-        let file = self.table.file_io().new_output(path)?;
-        Ok(file.write(content).await?)
+        self.write_side_file(NAME, content).await
     }
 }

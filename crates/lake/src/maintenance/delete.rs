@@ -4,6 +4,7 @@
 //! Replaced files are deleted when their snapshots expire ([`erasure`]).
 
 mod delete_filter;
+mod links;
 mod rows;
 mod stored;
 mod sweep;

@@ -91,6 +91,7 @@ async fn retain(world: &World, tenant: &str, hour: i64) -> u64 {
     let of_tenants = BTreeMap::from([(tenant.to_owned(), Some(hour * HOUR_US))]);
     let (filter, mut rows) = (
         DeleteFilter::Older {
+            of_types: [].into(),
             than_us: None,
             of_tenants,
         },

@@ -170,16 +170,19 @@ async fn an_actor_goes_with_what_it_did_before_it_logged_in() {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_too_old_goes_by_its_tenant() {
     let old = DeleteFilter::Older {
+        of_types: [].into(),
         than_us: Some(6 * HOUR_US),
         of_tenants: BTreeMap::new(),
     };
     check(&old, |row| row.4 < 6).await;
     let but = DeleteFilter::Older {
+        of_types: [].into(),
         than_us: Some(6 * HOUR_US),
         of_tenants: BTreeMap::from([("other".to_owned(), None)]),
     };
     check(&but, |row| row.4 < 6 && row.0 != "other").await;
     let only = DeleteFilter::Older {
+        of_types: [].into(),
         than_us: None,
         of_tenants: BTreeMap::from([("other".to_owned(), Some(6 * HOUR_US))]),
     };
@@ -202,6 +205,7 @@ async fn a_file_of_nothing_else_is_dropped_unread() {
     // It cannot be read.
     std::fs::write(file.path.trim_start_matches("file://"), "x").expect("a file");
     let old = DeleteFilter::Older {
+        of_types: [].into(),
         than_us: Some(3 * HOUR_US),
         of_tenants: BTreeMap::new(),
     };

@@ -111,6 +111,7 @@ async fn retention_takes_whole_hours_from_a_month() {
     model.append(&daily(0..10)).await;
     let written_and_left = async |than_us| {
         let filter = DeleteFilter::Older {
+            of_types: [].into(),
             than_us: Some(than_us),
             of_tenants: BTreeMap::new(),
         };

@@ -14,6 +14,7 @@ impl Config {
         let limits = &self.limits;
         Ok(AuthSettings {
             mode: self.auth,
+            has_sign_in: !self.oidc.issuer.is_empty(),
             admin_key: self.load_admin_key()?,
             key_rate: Rate {
                 events: limits.key_events_per_second,

@@ -99,8 +99,10 @@ pub struct LakeConfig {
     pub orphan_interval: DurationSetting,
     /// Age at which events are deleted from the lake; `0s` keeps them indefinitely.
     pub retention: DurationSetting,
-    /// Interval at which `retention` is applied.
+    /// Interval at which `retention` and that of policies are applied.
     pub retention_interval: DurationSetting,
+    /// Interval at which usage is recorded in the lake.
+    pub usage_interval: DurationSetting,
     /// Time after which a round of maintenance commits what it has finished. The job continues in the next round.
     pub upkeep_deadline: DurationSetting,
     /// `retention` for individual tenants: `[lake.tenant_retention]`, only in the settings file.
@@ -172,6 +174,7 @@ impl Default for LakeConfig {
             retention: DurationSetting::from_secs(0),
             tenant_retention: BTreeMap::new(),
             retention_interval: DurationSetting::from_secs(DAY_S),
+            usage_interval: DurationSetting::from_secs(600),
             upkeep_deadline: DurationSetting::from_secs(60),
             partition: Partitioning::default().as_str().to_owned(),
             partition_max: Partitioning::Month.as_str().to_owned(),

@@ -1,6 +1,43 @@
 //! One layer of settings over another: a file over the defaults, then single values that came as text.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+
 use toml::{Table, Value};
+
+/// A hash of each setting as it was given, by its dotted name. It shows changes of secrets too.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Hashes(BTreeMap<String, u64>);
+
+impl Hashes {
+    pub(super) fn of(settings: &Table) -> Self {
+        let mut all = BTreeMap::new();
+        for (key, value) in settings {
+            if let Value::Table(inner) = value {
+                all.extend(
+                    Self::of(inner)
+                        .0
+                        .into_iter()
+                        .map(|(name, hash)| (format!("{key}.{name}"), hash)),
+                );
+            } else {
+                let mut hasher = DefaultHasher::new();
+                value.to_string().hash(&mut hasher);
+                all.insert(key.clone(), hasher.finish());
+            }
+        }
+        Self(all)
+    }
+
+    /// The names of the settings that differ.
+    pub(crate) fn changed<'a>(&'a self, other: &'a Self) -> BTreeSet<&'a str> {
+        let names = self.0.keys().chain(other.0.keys());
+        names
+            .filter(|name| self.0.get(*name) != other.0.get(*name))
+            .map(String::as_str)
+            .collect()
+    }
+}
 
 /// Maps an alias to the released name of its setting.
 fn canonical(key: String) -> String {

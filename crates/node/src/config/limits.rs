@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use watershed_access::{Rate, Rates};
+use watershed_policy::{Limit, Limits, Settings};
 use watershed_schema::TenantId;
 use watershed_schema::limits::MESSAGE_BYTES_MAX;
 use watershed_sources::RecordLimits;
 
 use super::{Config, ConfigError, DurationSetting, SizeSetting, range};
 
-/// Limits of every tenant; `WATERSHED_LIMITS_EVENTS_PER_SECOND` is `events_per_second`. 0 = no limit.
+/// Limits of every tenant, of which a policy can replace the rates; `WATERSHED_LIMITS_EVENTS_PER_SECOND` is `events_per_second`. 0 = no limit.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct LimitsConfig {
@@ -101,27 +101,25 @@ impl LimitsConfig {
         })
     }
 
-    pub(crate) fn rates(&self) -> Result<Rates, ConfigError> {
-        let rate = |events: u64, bytes: SizeSetting| Rate {
-            events,
-            bytes: bytes.0 as u64,
+    /// Adds the rate limits to the retention.
+    pub(crate) fn bounds(&self, mut bounds: Settings) -> Result<Settings, ConfigError> {
+        let limits = |events: u64, bytes: SizeSetting| Limits {
+            events_per_second: Some(Limit(events)),
+            bytes_per_second: Some(Limit(bytes.0 as u64)),
+            ..Limits::default()
         };
-        let of_one = |(name, limits): (&String, &TenantLimits)| match TenantId::new(name) {
-            Ok(tenant) => Ok((
-                tenant,
-                rate(limits.events_per_second, limits.bytes_per_second),
-            )),
-            Err(error) => range("limits.tenants", &format!("`{name}`: {error}")),
-        };
-        let tenants = self.tenants.iter().map(of_one).collect::<Result<_, _>>()?;
+        bounds.usual.limits = limits(self.events_per_second, self.bytes_per_second);
+        for (name, own) in &self.tenants {
+            if let Err(error) = TenantId::new(name) {
+                return range("limits.tenants", &format!("`{name}`: {error}"));
+            }
+            bounds.tenants.entry(name.clone()).or_default().limits =
+                limits(own.events_per_second, own.bytes_per_second);
+        }
         if self.burst.0.is_zero() {
             return range("limits.burst", "must be more than 0s");
         }
-        Ok(Rates::new(
-            rate(self.events_per_second, self.bytes_per_second),
-            tenants,
-            self.burst.0,
-        ))
+        Ok(bounds)
     }
 }
 
@@ -139,7 +137,7 @@ impl Config {
                 "must be at least 16MiB, or 0B for half of the memory limit",
             );
         }
-        self.limits.rates()?;
+        self.limits.bounds(Settings::default())?;
         self.connections.check()?;
         self.http.check()
     }

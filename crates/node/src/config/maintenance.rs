@@ -37,6 +37,7 @@ impl LakeConfig {
             ("lake.compaction_interval", self.compaction_interval),
             ("lake.expiry_interval", self.expiry_interval),
             ("lake.retention_interval", self.retention_interval),
+            ("lake.usage_interval", self.usage_interval),
             ("lake.upkeep_deadline", self.upkeep_deadline),
         ] {
             if span.0 < INTERVAL_MIN.0 {
@@ -59,7 +60,6 @@ impl LakeConfig {
             .map(|(name, span)| Ok((tenant(name)?, kept(*span))));
         let tenant_retention: BTreeMap<String, Option<Duration>> =
             tenant_retention.collect::<Result<_, ConfigError>>()?;
-        let deletes = !self.retention.0.is_zero() || tenant_retention.values().any(Option::is_some);
         let count = usize::try_from(self.snapshots_kept).unwrap_or(usize::MAX);
         let with_metadata = matches!(self.catalog()?, Catalog::Sqlite(_) | Catalog::Cluster(_));
         Ok(Maintenance {
@@ -77,9 +77,11 @@ impl LakeConfig {
                 dry_run: false,
             },
             orphan_interval: Some(self.orphan_interval.0).filter(|interval| !interval.is_zero()),
-            retention: kept(self.retention),
-            tenant_retention,
-            retention_interval: deletes.then_some(self.retention_interval.0),
+            retention: watershed_policy::Settings::of_retention(
+                kept(self.retention),
+                tenant_retention,
+            ),
+            retention_interval: Some(self.retention_interval.0),
             deadline: self.upkeep_deadline.0,
         })
     }
@@ -155,18 +157,16 @@ mod tests {
 
     #[test]
     fn tenants_keep_rows_as_long_as_they_want() {
-        let none = maintenance("").expect("fits");
-        assert_eq!((none.retention, none.retention_interval), (None, None));
+        let kept = |text: &str, tenant: &str| {
+            let settings = maintenance(text).expect("fits").retention;
+            let layers = watershed_policy::Layers::new(tenant, None, None, &settings);
+            layers.kept(watershed_schema::EventType::Log).to_string()
+        };
+        assert_eq!(kept("", "acme"), "forever");
         let text = "retention = \"90d\"\n[tenant_retention]\nacme = \"1d\"\naudit = \"0s\"\n";
-        let some = maintenance(text).expect("fits");
-        let day = Duration::from_secs(24 * 3_600);
         assert_eq!(
-            (some.retention, some.retention_interval),
-            (Some(90 * day), Some(day))
-        );
-        assert_eq!(
-            some.tenant_retention,
-            BTreeMap::from([("acme".to_owned(), Some(day)), ("audit".to_owned(), None)])
+            ["other", "acme", "audit"].map(|tenant| kept(text, tenant)),
+            ["90d", "1d", "forever"]
         );
     }
 

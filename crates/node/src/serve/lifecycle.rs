@@ -65,12 +65,12 @@ pub(super) async fn removed(node: &Node, presence: &Presence, folder: &Path) -> 
     Ok(())
 }
 
-/// Hands leadership over, finishes requests and the `audit` log, archives if `flush` is set, and stops the actors, all
+/// Hands leadership over, finishes requests and their `records`, archives if `flush` is set, and stops the actors, all
 /// within `drain_timeout`.
 pub(super) async fn shut_down(
     node: &Node,
     server: Server,
-    audit: impl Future<Output = ()>,
+    records: impl Future<Output = ()>,
     drain_timeout: Duration,
     flush: bool,
 ) {
@@ -79,7 +79,7 @@ pub(super) async fn shut_down(
     let resign_end = after(0.25).min(began + RESIGN_DEADLINE);
     with_quorum(node, resign_end, node.operator().resign()).await;
     server.stop(after(0.7) - Instant::now()).await;
-    with_quorum(node, after(0.8), audit).await;
+    with_quorum(node, after(0.8), records).await;
     // In a cluster, the new leaders continue the archiving.
     let is_alone = node
         .operator()

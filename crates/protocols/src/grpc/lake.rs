@@ -90,6 +90,28 @@ impl LakeService for Api {
         respond(Box::pin(self.0.count_rows_to_delete(&caller, rows)).await)
     }
 
+    async fn delete_matching(
+        &self,
+        request: Request<proto::DeleteMatchingRequest>,
+    ) -> Result<Response<proto::DeleteRowsResponse>, Status> {
+        let (caller, request) = split(request);
+        respond(Box::pin(self.0.delete_rows(&caller, RowsToDelete::Matching(request))).await)
+    }
+
+    async fn count_matching(
+        &self,
+        request: Request<proto::DeleteMatchingRequest>,
+    ) -> Result<Response<proto::CountRowsToDeleteResponse>, Status> {
+        let (caller, request) = split(request);
+        respond(
+            Box::pin(
+                self.0
+                    .count_rows_to_delete(&caller, RowsToDelete::Matching(request)),
+            )
+            .await,
+        )
+    }
+
     async fn list_deletions(
         &self,
         request: Request<proto::ListDeletionsRequest>,

@@ -6,8 +6,10 @@ mod fields;
 mod groups;
 mod keys;
 mod objects;
+mod policies;
 mod reports;
 mod search;
+mod sign_in;
 mod status;
 mod traces;
 
@@ -24,7 +26,9 @@ pub(super) fn routes() -> impl Iterator<Item = Route> {
         reports::routes(),
         objects::routes(),
         alerts::routes(),
+        policies::routes(),
         keys::routes(),
+        sign_in::routes(),
         status::routes(),
     ];
     routes.into_iter().flatten()

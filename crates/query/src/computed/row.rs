@@ -32,7 +32,8 @@ pub(crate) fn value(name: &str) -> Result<Option<Expr>> {
         "is_log" => is_a(EventType::Log).or(column(Column::LogMessage).is_not_null()),
         SAMPLE_WEIGHT => {
             let weight = SPAN_WEIGHT.call(vec![column(Column::Data)]);
-            when(is_a(EventType::Trace), weight).otherwise(lit(1.0))?
+            let types = watershed_traces::SAMPLED_TYPES.map(lit).into();
+            when(column(Column::EventType).in_list(types, false), weight).otherwise(lit(1.0))?
         }
         "http_route" => http_route()?,
         _ => return Ok(None),

@@ -12,6 +12,7 @@ use super::syntax;
 use crate::QueryError;
 use crate::metrics::function::PROMQL;
 use crate::scan::time_travel::EVENTS_AT;
+use crate::usage::USAGE;
 
 /// Checks that `sql` is exactly one statement that only reads and calls no table function but ours.
 ///
@@ -133,12 +134,12 @@ impl Visitor for Parts {
     }
 }
 
-/// Whether this is `events_at` or `promql`, which read only the tenant's rows. DataFusion matches the name case-sensitively.
+/// Whether this is `events_at`, `promql` or `usage`, which read only the tenant's rows. DataFusion matches the name case-sensitively.
 fn is_ours(name: &ObjectName) -> bool {
     let [ObjectNamePart::Identifier(name)] = name.0.as_slice() else {
         return false;
     };
-    name.quote_style.is_none() && [EVENTS_AT, PROMQL].contains(&name.value.as_str())
+    name.quote_style.is_none() && [EVENTS_AT, PROMQL, USAGE].contains(&name.value.as_str())
 }
 
 fn check_body(body: &SetExpr) -> ControlFlow<&'static str> {

@@ -19,6 +19,7 @@ use crate::optimizer::unused_columns;
 use crate::runtime::threads;
 use crate::scan::events::Events;
 use crate::scan::time_travel::{EVENTS_AT, EventsAt};
+use crate::usage::{USAGE, UsageFunction};
 use crate::{Engine, QueryError, session};
 
 const EVENTS: &str = "events";
@@ -144,6 +145,10 @@ impl Request {
         if reads(PROMQL) {
             let (engine, tenant) = (self.engine.clone(), self.tenant.clone());
             state.register_udtf(PROMQL, Arc::new(PromqlFunction { engine, tenant }));
+        }
+        if let Some(source) = self.engine.usage.clone().filter(|_| reads(USAGE)) {
+            let tenant = self.tenant.clone();
+            state.register_udtf(USAGE, Arc::new(UsageFunction { source, tenant }));
         }
         let plan = async |statement| {
             let planning = Box::pin(state.statement_to_plan(statement));

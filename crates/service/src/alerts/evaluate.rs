@@ -93,7 +93,7 @@ struct At<'a>(&'a Evaluator, i64);
 
 impl Environment for At<'_> {
     fn external_url(&self) -> &str {
-        self.0.service.parts.notifier.external_url()
+        &self.0.service.external_url
     }
 
     fn query(&self, text: &str) -> Result<Vec<(Labels, f64)>, String> {

@@ -48,7 +48,7 @@ impl Service {
             format!("{count} silences have no effect, because the regular expressions of all are too large")
         }));
         let context = Context {
-            destinations: self.parts.notifier.names(tenant.as_str()),
+            destinations: self.settings().notifier.names(tenant.as_str()),
             tenant,
             silences,
             warnings,

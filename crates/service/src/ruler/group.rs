@@ -281,7 +281,7 @@ impl Runner {
 
     /// Drops what no destination needs, and what is too old to be made up for.
     fn tidy(&mut self) {
-        let (now, parts) = (now_ms(), &self.evaluator.service.parts);
+        let (now, settings) = (now_ms(), self.evaluator.service.settings());
         let GroupState {
             rules,
             outbox,
@@ -293,7 +293,7 @@ impl Runner {
             BTreeSet::from_iter(self.rules.iter().map(|rule| &rule.key)),
         );
         rules.retain(|key, state| {
-            let routes = parts
+            let routes = settings
                 .notifier
                 .routes(self.tenant.id.as_str(), &state.notify);
             state.forget(&routes, &self.silences, now);
@@ -314,7 +314,14 @@ impl Runner {
                 .is_some_and(|state| state.undelivered.contains_key(route)),
             Job::StoreTransitions | Job::StorePoints => true,
         });
-        if (1..now - HOLD_MS).contains(held_ms) && parts.node.deletions(&self.tenant.id).is_empty()
+        if (1..now - HOLD_MS).contains(held_ms)
+            && self
+                .evaluator
+                .service
+                .parts
+                .node
+                .deletions(&self.tenant.id)
+                .is_empty()
         {
             *held_ms = 0;
         }

@@ -1,7 +1,7 @@
 //! Keys: which members, columns and parameters they name.
 
 use regex::Regex;
-use watershed_schema::{Column, Origin};
+use watershed_schema::Column;
 
 use super::InvalidRules;
 use super::rules::invalid;
@@ -36,7 +36,7 @@ impl Names {
             .iter()
             .filter_map(|key| Column::from_name(key))
             .collect();
-        if let Some(column) = columns.iter().find(|column| must_stay(**column)) {
+        if let Some(column) = columns.iter().find(|column| column.is_essential()) {
             return Err(InvalidRules::RequiredColumn(column.name().to_owned()));
         }
         Ok(Self {
@@ -97,11 +97,6 @@ fn any_of(keys: &[String]) -> String {
 pub(super) fn expression(key: &str) -> String {
     let flags = if key.is_ascii() { "i-u" } else { "i" };
     format!("(?{flags}:{})", regex::escape(key))
-}
-
-/// Events are found, ordered and stored by these.
-fn must_stay(column: Column) -> bool {
-    column.required() || column == Column::Timestamp || column.spec().origin == Origin::System
 }
 
 #[cfg(test)]

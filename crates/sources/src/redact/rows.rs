@@ -103,24 +103,13 @@ pub(super) fn columns<'a>(part: &'a [u8], all: &Projection) -> Result<Columns<'a
 pub(super) fn copy(columns: &Columns<'_>, row: &mut EventWriter<'_>) {
     columns
         .iter()
-        .for_each(|(column, value)| copy_column(*column, *value, row));
-}
-
-pub(super) fn copy_column(column: Column, value: Value<'_>, row: &mut EventWriter<'_>) {
-    match value {
-        Value::Int(number) => row.int(column, number),
-        Value::Float(number) => row.float(column, number),
-        Value::Bool(truth) => row.bool(column, truth),
-        Value::Text(text) => row.str(column, text),
-        Value::Bytes(bytes) => row.bytes(column, bytes),
-        Value::Payload(payload) => row.payload(column, payload),
-    }
+        .for_each(|(column, value)| row.value(*column, *value));
 }
 
 fn redact(pass: &Pass<'_>, columns: &Columns<'_>, row: &mut EventWriter<'_>) {
     for (column, value) in columns {
         if !is_column_suspect(pass, *column, value) {
-            copy_column(*column, *value, row);
+            row.value(*column, *value);
         } else if pass.rules.names.drops_column(*column)
             || redact_column(pass, *column, *value, row).is_none()
         {
@@ -141,7 +130,7 @@ fn redact_column(
         Value::Text(text) => row.str(column, &pass.text(text, 0)),
         Value::Bytes(bytes) => row.bytes(column, &pass.bytes(bytes)?),
         Value::Payload(payload) => redact_payload(pass, column, payload, row)?,
-        Value::Int(_) | Value::Float(_) | Value::Bool(_) => copy_column(column, value, row),
+        Value::Int(_) | Value::Float(_) | Value::Bool(_) => row.value(column, value),
     }
     Some(())
 }

@@ -8,7 +8,7 @@ use watershed_schema::{
     BatchBuilder, BatchError, Column, EventBatch, EventType, PointTime, Projection, Row, Value,
 };
 
-use super::rows::{columns, copy, copy_column};
+use super::rows::{columns, copy};
 use crate::series::{self, DELTA, Family, Members, Points, Series, TARGET_LABELS, field, fields};
 
 /// Fields of a `Payload` and of an `AnyValue`.
@@ -46,7 +46,7 @@ pub(super) fn renewed(batch: EventBatch, points: &mut Points) -> Result<EventBat
                         row.str(column, points.id(series, time, is_delta).as_str());
                     }
                     (Column::MetricSeries, _) => points.write_series(family.name, series, row),
-                    _ => copy_column(column, value, row),
+                    _ => row.value(column, value),
                 }
             }
         });

@@ -14,6 +14,7 @@ use watershed_schema::proto::{PeerDeleteFilter, UpkeepStep};
 use watershed_schema::{Column, DeletedRows};
 
 use super::job::Job;
+use super::retention::too_old;
 use super::work::{Failed, Next, Work};
 use crate::archive::{ArchiverMessage, STOPPING, alert_states};
 use crate::now_us;
@@ -27,7 +28,13 @@ const CATCH_UPS_MAX: u32 = 3;
 impl Work {
     pub(super) async fn retain(&self, round: &Round<'_>, job: &mut Job) -> Result<Next, Failed> {
         if self.maintenance.retention_interval.is_some() {
-            (job.run.filter).get_or_insert_with(|| self.maintenance.too_old(now_us()));
+            // A policy that lengthens a retention stops a run that is under way.
+            let view = self.control.fresh().await.map_err(Failed::Control)?;
+            let now_us = *job.run.started_us.get_or_insert_with(now_us);
+            let filter = too_old(&view, &self.maintenance.retention, now_us)?;
+            if filter != job.run.filter {
+                (job.run.filter, job.run.progress) = (filter, Progress::default());
+            }
         }
         let before = job.run.total.rows_removed;
         let has_more = self.sweep(round, job).await? && job.run.caught_up < CATCH_UPS_MAX;

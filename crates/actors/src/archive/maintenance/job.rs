@@ -85,6 +85,8 @@ pub(super) struct Job {
 pub(super) struct Run {
     pub(super) progress: Progress,
     pub(super) filter: Option<DeleteFilter>,
+    /// The time from which a run of retention measures ages.
+    pub(super) started_us: Option<i64>,
     /// The rounds after which only newly archived files were left.
     pub(super) caught_up: u32,
     pub(super) total: UpkeepStep,

@@ -67,6 +67,7 @@ impl Scheduler {
         maintenance: &Maintenance,
     ) -> impl Fn() -> Self + use<> {
         let work = Arc::new(Work {
+            control: control.clone(),
             objects: ObjectLog::new(control.clone()),
             lake: Arc::clone(&check.lake),
             workers: Workers::new(Arc::new(OtherNodes::new(control.clone(), maintenance))),

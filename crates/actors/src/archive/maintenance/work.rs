@@ -11,6 +11,7 @@ use super::Shared;
 use super::job::{Job, Kind};
 use crate::Maintenance;
 use crate::archive::ArchiverMessage;
+use crate::control::ControlHandle;
 use crate::objects::{ObjectError, ObjectLog};
 use crate::replica::ReadError;
 use crate::shards::Shards;
@@ -36,6 +37,10 @@ pub(super) enum Failed {
     Alerts(#[from] ObjectError),
     #[error("the stored request is damaged: {0}")]
     Request(#[from] prost::DecodeError),
+    #[error("reading the policies: {0}")]
+    Control(watershed_cluster::GroupError),
+    #[error("a stored policy cannot be read: {0}")]
+    Policy(#[from] serde_json::Error),
     #[error("its last step took longer than lake.maintenance_deadline")]
     Deadline,
 }
@@ -55,6 +60,7 @@ impl Next {
 
 /// The context of all rounds.
 pub(super) struct Work {
+    pub(super) control: ControlHandle,
     pub(super) objects: ObjectLog,
     pub(super) lake: Arc<Lake>,
     pub(super) workers: Workers,

@@ -9,6 +9,7 @@ use clap::Args;
 use watershed_client::{Client, CountRowsToDeleteResponse, Deletion, MaintenanceJob, UpkeepStep};
 
 use crate::out::{self, Failure};
+use crate::time::Time;
 use crate::{Target, progress, text};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
@@ -32,6 +33,38 @@ pub(super) struct Rows {
     /// The rows of an import, as `watershed import --list` names it.
     #[arg(long, value_name = "NAME")]
     import: Option<String>,
+    /// The rows that this search finds between --since and --to.
+    #[arg(
+        long,
+        value_name = "SEARCH",
+        allow_hyphen_values = true,
+        requires = "since"
+    )]
+    search: Option<String>,
+}
+
+#[derive(Args)]
+pub(super) struct Range {
+    /// With --search: from this time on (2d, 2026-03-01).
+    #[arg(long, visible_alias = "from", value_name = "TIME")]
+    since: Option<Time>,
+    /// With --search: up to this time; a date includes that day. The default is now.
+    #[arg(long, value_name = "TIME")]
+    to: Option<Time>,
+}
+
+impl Range {
+    fn matching<'a>(&self, search: &'a str) -> anyhow::Result<Deletion<'a>> {
+        let from = self.since.map(Time::resolve).transpose()?;
+        let to = self.to.map(|to| to.as_end()?.resolve()).transpose()?;
+        let [from_us, to_us] =
+            [from, to].map(|time| time.unwrap_or_else(chrono::Utc::now).timestamp_micros());
+        Ok(Deletion::Matching {
+            search,
+            from_us,
+            to_us,
+        })
+    }
 }
 
 fn read_ids(file: &Path) -> Result<Vec<String>, Failure> {
@@ -46,6 +79,7 @@ fn read_ids(file: &Path) -> Result<Vec<String>, Failure> {
 pub(super) async fn run(
     target: &Target,
     rows: Rows,
+    range: Range,
     with_traces: bool,
     dry_run: bool,
 ) -> Result<Vec<UpkeepStep>, Failure> {
@@ -65,6 +99,12 @@ pub(super) async fn run(
     let (flag, deletion) = match (&persons[..], &actors[..], &rows.import) {
         ([], ..) if with_traces => {
             return Err(Failure::usage("--traces needs --person or --persons-from"));
+        }
+        _ if let Some(search) = &rows.search => {
+            ("--search", range.matching(search).map_err(Failure::Usage)?)
+        }
+        _ if range.since.or(range.to).is_some() => {
+            return Err(Failure::usage("--since and --to need --search"));
         }
         _ if with_traces => ("--person", Deletion::PersonsWithTraces(&persons)),
         ([id], ..) => ("--person", Deletion::Person(id)),

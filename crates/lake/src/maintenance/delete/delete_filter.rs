@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
-use arrow::array::{Array as _, AsArray as _, BooleanArray, RecordBatch, StringArray};
+use arrow::array::{AsArray as _, BooleanArray, RecordBatch};
 use arrow::datatypes::TimestampMicrosecondType;
 use arrow::error::ArrowError;
 use serde::{Deserialize, Serialize};
@@ -12,6 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::FileStatistics;
 use crate::maintenance::marks::Mark;
+use crate::read::columns::{numbers_of, text, texts_of, unfit};
 
 /// Rows that go.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,7 +31,26 @@ pub enum DeleteFilter {
         than_us: Option<i64>,
         /// The same for single tenants.
         of_tenants: BTreeMap<String, Option<i64>>,
+        /// Later ends for some event types: of the tenants in `of_tenants`, and under `*` of all
+        /// others. They spare the rows that [persons need](super::links).
+        #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+        of_types: BTreeMap<String, BTreeMap<String, i64>>,
     },
+}
+
+/// The ends of one tenant's rows.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Ends<'a> {
+    pub(super) all: Option<i64>,
+    types: Option<&'a BTreeMap<String, i64>>,
+}
+
+impl Ends<'_> {
+    fn of_type(self, name: Option<&str>) -> Option<i64> {
+        self.types
+            .and_then(|types| types.get(name?).copied())
+            .max(self.all)
+    }
 }
 
 /// Which of a file's rows go.
@@ -63,6 +83,7 @@ impl DeleteFilter {
         let Self::Older {
             than_us,
             of_tenants,
+            of_types,
         } = self
         else {
             return Cow::Borrowed(self);
@@ -73,7 +94,37 @@ impl DeleteFilter {
         Cow::Owned(Self::Older {
             than_us: than_us.map(&change),
             of_tenants: changed.collect(),
+            of_types: {
+                let mut changed = of_types.clone();
+                for end in changed.values_mut().flat_map(BTreeMap::values_mut) {
+                    *end = change(*end);
+                }
+                changed
+            },
         })
+    }
+
+    /// The ends of a tenant; `None` is any that the filter does not name.
+    pub(super) fn ends_of(&self, tenant: Option<&str>) -> Ends<'_> {
+        let Self::Older {
+            than_us,
+            of_tenants,
+            of_types,
+        } = self
+        else {
+            return Ends::default();
+        };
+        let named = tenant.and_then(|name| of_tenants.get_key_value(name));
+        let (name, all) = named.map_or(("*", *than_us), |(name, end)| (name.as_str(), *end));
+        Ends {
+            all,
+            types: of_types.get(name),
+        }
+    }
+
+    /// Whether some event types expire before others.
+    pub(super) fn has_types(&self) -> bool {
+        matches!(self, Self::Older { of_types, .. } if !of_types.is_empty())
     }
 
     fn ends(&self) -> BTreeSet<i64> {
@@ -82,10 +133,12 @@ impl DeleteFilter {
             Self::Older {
                 than_us,
                 of_tenants,
+                of_types,
             } => of_tenants
                 .values()
                 .chain([than_us])
                 .flatten()
+                .chain(of_types.values().flat_map(BTreeMap::values))
                 .copied()
                 .collect(),
         }
@@ -144,10 +197,19 @@ impl DeleteFilter {
     pub(super) fn verdict(&self, file: &FileStatistics) -> Verdict {
         match self {
             Self::Tenant { ns, rows } => of_tenant(file, ns, rows),
-            Self::Older {
-                than_us,
-                of_tenants,
-            } => older(file, *than_us, of_tenants),
+            Self::Older { of_tenants, .. } => {
+                if let Some(ns) = file.only_value(Column::Ns) {
+                    return older(file, self.ends_of(Some(ns)));
+                }
+                let mut named = of_tenants
+                    .keys()
+                    .filter(|name| file.may_contain(Column::Ns, name));
+                let of_others = older(file, self.ends_of(None));
+                match named.all(|name| older(file, self.ends_of(Some(name))) == of_others) {
+                    true => of_others,
+                    false => Verdict::Some,
+                }
+            }
         }
     }
 
@@ -155,6 +217,13 @@ impl DeleteFilter {
     pub(super) fn columns(&self) -> impl Iterator<Item = Column> {
         let others = match self {
             Self::Tenant { rows, .. } => rows.columns(),
+            Self::Older { .. } if self.has_types() => &[
+                Column::Timestamp,
+                Column::EventType,
+                Column::EventName,
+                Column::ActorId,
+                Column::AnonymousId,
+            ],
             Self::Older { .. } => &[Column::Timestamp],
         };
         [Column::Ns].into_iter().chain(others.iter().copied())
@@ -165,6 +234,25 @@ impl DeleteFilter {
         let ns = texts_of(rows, Column::Ns)?;
         let all = 0..rows.num_rows();
         match self {
+            Self::Tenant {
+                ns: tenant,
+                rows: DeletedRows::Positions(positions),
+            } => {
+                let (shards, seqs) = (
+                    numbers_of(rows, Column::Shard)?,
+                    numbers_of(rows, Column::Sequence)?,
+                );
+                let is_selected = |(row, (shard, seq)): (_, (Option<_>, _))| {
+                    let position = shard
+                        .zip(seq)
+                        .map(|(shard, seq)| DeletedRows::position(shard, seq));
+                    Some(
+                        text(ns, row) == Some(tenant)
+                            && position.is_some_and(|at| positions.contains(&at)),
+                    )
+                };
+                Ok(all.zip(shards.iter().zip(&seqs)).map(is_selected).collect())
+            }
             Self::Tenant {
                 ns: tenant,
                 rows: selection,
@@ -182,49 +270,19 @@ impl DeleteFilter {
                     .map(|row| Some(text(ns, row) == Some(tenant) && is_selected(row)))
                     .collect())
             }
-            Self::Older {
-                than_us,
-                of_tenants,
-            } => {
+            Self::Older { .. } => {
                 let times = rows.column_by_name(Column::Timestamp.name());
                 let times =
                     times.and_then(|times| times.as_primitive_opt::<TimestampMicrosecondType>());
                 let times = times.ok_or_else(|| unfit(Column::Timestamp))?;
-                let end = |row| {
-                    text(ns, row).map_or(*than_us, |ns| {
-                        of_tenants.get(ns).copied().unwrap_or(*than_us)
-                    })
-                };
+                let types = texts_of(rows, Column::EventType)?;
+                let end = |row| self.ends_of(text(ns, row)).of_type(text(types, row));
                 Ok(all
                     .map(|row| Some(end(row).is_some_and(|end| times.value(row) < end)))
                     .collect())
             }
         }
     }
-}
-
-/// A column of texts; none in a file that is older than the column.
-fn texts_of(rows: &RecordBatch, column: Column) -> Result<Option<&StringArray>, ArrowError> {
-    let Some(texts) = rows.column_by_name(column.name()) else {
-        return Ok(None);
-    };
-    texts
-        .as_string_opt::<i32>()
-        .map(Some)
-        .ok_or_else(|| unfit(column))
-}
-
-fn text(texts: Option<&StringArray>, row: usize) -> Option<&str> {
-    texts
-        .filter(|texts| texts.is_valid(row))
-        .map(|texts| texts.value(row))
-}
-
-fn unfit(column: Column) -> ArrowError {
-    ArrowError::SchemaError(format!(
-        "column {} has another type than ours",
-        column.name()
-    ))
 }
 
 fn keys_in<'a>(
@@ -240,7 +298,20 @@ fn keys_in<'a>(
 }
 
 fn of_tenant(file: &FileStatistics, ns: &str, rows: &DeletedRows) -> Verdict {
-    let may_match = *rows == DeletedRows::All || !keys_in(file, rows).is_empty();
+    let may_match = match rows {
+        DeletedRows::All => true,
+        DeletedRows::Positions(positions) => {
+            let bounds = file.range(Column::Shard).zip(file.range(Column::Sequence));
+            bounds.is_none_or(|((lowest, highest), (first, last))| {
+                let at = DeletedRows::position;
+                (lowest..=highest).any(|shard| {
+                    let next = positions.range(at(shard, first)..).next();
+                    next.is_some_and(|next| *next <= at(shard, last))
+                })
+            })
+        }
+        _ => !keys_in(file, rows).is_empty(),
+    };
     // Statistics do not show that no row has a user.
     let all_match = !matches!(rows, DeletedRows::Persons { .. })
         && rows.matches(|column| file.only_value(column));
@@ -253,11 +324,7 @@ fn of_tenant(file: &FileStatistics, ns: &str, rows: &DeletedRows) -> Verdict {
     }
 }
 
-fn older(
-    file: &FileStatistics,
-    than_us: Option<i64>,
-    of_tenants: &BTreeMap<String, Option<i64>>,
-) -> Verdict {
+fn older(file: &FileStatistics, ends: Ends<'_>) -> Verdict {
     let Some((oldest_us, newest_us)) = file.range(Column::Timestamp) else {
         return Verdict::Some;
     };
@@ -266,164 +333,22 @@ fn older(
         Some(end) if oldest_us < end => Verdict::Some,
         _ => Verdict::None,
     };
-    if let Some(ns) = file.only_value(Column::Ns) {
-        return verdict(of_tenants.get(ns).copied().unwrap_or(than_us));
-    }
-    let mut named = of_tenants
-        .iter()
-        .filter(|(name, _)| file.may_contain(Column::Ns, name));
-    let of_others = verdict(than_us);
-    if named.all(|(_, end)| verdict(*end) == of_others) {
-        of_others
-    } else {
-        Verdict::Some
+    let only_type = file.only_value(Column::EventType);
+    let has_no_links = only_type.is_some_and(|name| name != EventType::Track.as_str())
+        && (file.is_all_null(Column::ActorId) || file.is_all_null(Column::AnonymousId));
+    let mut types = ends.types.into_iter().flatten();
+    match verdict(ends.all) {
+        _ if has_no_links => verdict(ends.of_type(only_type)),
+        Verdict::None
+            if types.any(|(name, end)| {
+                oldest_us < *end && file.may_contain(Column::EventType, name)
+            }) =>
+        {
+            Verdict::Some
+        }
+        of_all => of_all,
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use std::collections::HashMap;
-
-    use iceberg::spec::{DataContentType, DataFileBuilder, DataFileFormat, Datum};
-
-    use super::*;
-    use crate::schema::id;
-
-    struct Texts {
-        least: String,
-        greatest: String,
-        some_are_null: bool,
-    }
-
-    fn texts(least: &str, greatest: &str, some_are_null: bool) -> Option<Texts> {
-        Some(Texts {
-            least: least.to_owned(),
-            greatest: greatest.to_owned(),
-            some_are_null,
-        })
-    }
-
-    fn bounds(ns: Option<Texts>, actor: Option<Texts>, newest_us: i64) -> FileStatistics {
-        let time = |us| HashMap::from([(id(Column::Timestamp), Datum::timestamptz_micros(us))]);
-        let (mut lower, mut upper, mut nulls) = (time(0), time(newest_us), HashMap::new());
-        for (column, texts) in [
-            (Column::Ns, &ns),
-            (Column::ActorId, &actor),
-            (Column::AnonymousId, &actor),
-        ] {
-            if let Some(texts) = texts {
-                lower.insert(id(column), Datum::string(&texts.least));
-                upper.insert(id(column), Datum::string(&texts.greatest));
-                nulls.insert(id(column), u64::from(texts.some_are_null));
-            }
-        }
-        let file = DataFileBuilder::default()
-            .content(DataContentType::Data)
-            .file_path(String::new())
-            .file_format(DataFileFormat::Parquet)
-            .record_count(10)
-            .file_size_in_bytes(1)
-            .lower_bounds(lower)
-            .upper_bounds(upper)
-            .null_value_counts(nulls)
-            .sort_order_id(0)
-            .build();
-        FileStatistics::of(&file.expect("complete"))
-    }
-
-    #[test]
-    fn single_tenant_file_is_dropped_whole() {
-        let verdict = |ns| {
-            DeleteFilter::Tenant {
-                ns: "b".to_owned(),
-                rows: None.into(),
-            }
-            .verdict(&bounds(ns, None, 0))
-        };
-        assert_eq!(verdict(texts("b", "b", false)), Verdict::All);
-        assert_eq!(verdict(texts("b", "b", true)), Verdict::Some);
-        assert_eq!(verdict(texts("a", "c", false)), Verdict::Some);
-        assert_eq!(verdict(texts("ba", "c", false)), Verdict::None);
-        assert_eq!(verdict(None), Verdict::Some);
-    }
-
-    #[test]
-    fn an_actor_goes_with_its_tenant_only() {
-        let delete_filter = DeleteFilter::Tenant {
-            ns: "b".to_owned(),
-            rows: Some("x".to_owned()).into(),
-        };
-        let verdict = |ns, actor| delete_filter.verdict(&bounds(ns, actor, 0));
-        assert_eq!(
-            verdict(texts("b", "b", false), texts("x", "x", false)),
-            Verdict::All
-        );
-        assert_eq!(
-            verdict(texts("b", "b", false), texts("x", "x", true)),
-            Verdict::Some
-        );
-        assert_eq!(
-            verdict(texts("a", "b", false), texts("x", "x", false)),
-            Verdict::Some
-        );
-        assert_eq!(
-            verdict(texts("b", "b", false), texts("y", "z", false)),
-            Verdict::None
-        );
-        assert_eq!(
-            verdict(texts("c", "d", false), texts("x", "x", false)),
-            Verdict::None
-        );
-    }
-
-    #[test]
-    fn file_with_newer_rows_loses_whole_hours() {
-        let older = |than_us, short| DeleteFilter::Older {
-            than_us: Some(than_us),
-            of_tenants: BTreeMap::from([("short".to_owned(), Some(short))]),
-        };
-        let file = bounds(texts("a", "a", false), None, 3 * HOUR_US);
-        let filter = older(2 * HOUR_US + 7, 3 * HOUR_US + 1)
-            .for_file(Some(3 * HOUR_US))
-            .into_owned();
-        assert_eq!(filter, older(2 * HOUR_US, 3 * HOUR_US + 1));
-        assert_eq!(filter.verdict(&file), Verdict::Some);
-        let first_hour = older(HOUR_US - 1, 0)
-            .for_file(Some(3 * HOUR_US))
-            .into_owned();
-        assert_eq!(first_hour.verdict(&file), Verdict::None);
-    }
-
-    #[test]
-    fn a_file_is_as_old_as_its_newest_row_and_its_tenants_want() {
-        let of_tenants = BTreeMap::from([("long".to_owned(), Some(10)), ("ever".to_owned(), None)]);
-        let verdict = |least, greatest, newest| {
-            let file = bounds(texts(least, greatest, false), None, newest);
-            let filter = DeleteFilter::Older {
-                than_us: Some(50),
-                of_tenants: of_tenants.clone(),
-            };
-            filter.for_file(Some(newest)).verdict(&file)
-        };
-        assert_eq!(verdict("a", "a", 49), Verdict::All);
-        assert_eq!(verdict("a", "a", 50), Verdict::None);
-        assert_eq!(verdict("long", "long", 49), Verdict::None);
-        assert_eq!(verdict("long", "long", 9), Verdict::All);
-        assert_eq!(verdict("ever", "ever", 0), Verdict::None);
-        assert_eq!(
-            verdict("a", "b", 49),
-            Verdict::All,
-            "no tenant with its own retention is in the range"
-        );
-        assert_eq!(verdict("a", "z", 49), Verdict::Some);
-        assert_eq!(verdict("a", "z", 51), Verdict::None);
-        let none = DeleteFilter::Older {
-            than_us: None,
-            of_tenants: BTreeMap::new(),
-        };
-        assert_eq!(
-            none.verdict(&bounds(texts("a", "z", false), None, 0)),
-            Verdict::None
-        );
-    }
-}
+mod tests;

@@ -52,6 +52,7 @@ async fn compact_with_a_fault(model: &Model, rng: &mut Rng) {
 async fn retain(model: &mut Model, rng: &mut Rng) {
     let [of_a, of_b] = [(); 2].map(|()| FIRST_US + rng.i64(0..LENGTH_US / 2));
     let filter = DeleteFilter::Older {
+        of_types: [].into(),
         than_us: Some(of_a),
         of_tenants: BTreeMap::from([("b".to_owned(), Some(of_b))]),
     };

@@ -245,6 +245,7 @@ async fn life_cycle(seed: u64, encodings: Encodings) -> Table {
     table.check("schema evolution").await;
     let of_tenants = BTreeMap::from([(tenants[3].clone(), None)]);
     let filter = DeleteFilter::Older {
+        of_types: [].into(),
         than_us: Some(HOUR_US),
         of_tenants,
     };
@@ -297,6 +298,7 @@ async fn wrong_bounds_are_ignored_until_they_are_repaired() {
     table
         .remove(
             DeleteFilter::Older {
+                of_types: [].into(),
                 than_us: None,
                 of_tenants,
             },

@@ -15,7 +15,7 @@ const OUTBOX_BATCH: usize = 200;
 impl Runner {
     pub(super) fn start_notifications(&mut self, now: i64) {
         for (key, state) in &self.state.rules {
-            let notifier = &self.evaluator.service.parts.notifier;
+            let notifier = &self.evaluator.service.settings().notifier;
             for route in notifier.routes(self.tenant.id.as_str(), &state.notify) {
                 let job = Job::Notify(key.clone(), route.name.clone());
                 let due = self
@@ -28,7 +28,7 @@ impl Runner {
                     (self.service().clone(), self.tenant.id.clone(), key.clone());
                 self.running.insert(job);
                 self.jobs.spawn(async move {
-                    let notifier = &service.parts.notifier;
+                    let notifier = &service.settings().notifier;
                     let outcome = notifier.send(&route.name, tenant.as_str(), &due, now).await;
                     Done::Notified(key, route.name, due, outcome)
                 });

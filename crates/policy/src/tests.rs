@@ -1,0 +1,199 @@
+//! Documents, bounds, sampling and the removal of fields.
+
+use proptest::prelude::*;
+use proptest::test_runner::{Config, RngSeed};
+use serde_json::{Value, json};
+use watershed_schema::{BatchBuilder, Column, EventBatch, EventType, TenantId};
+use watershed_traces::span_weight;
+
+use crate::field::without;
+use crate::sampling::weighted;
+use crate::*;
+
+fn policy(text: &str) -> Policy {
+    Policy::read(text.as_bytes()).unwrap()
+}
+
+#[test]
+fn mistakes_name_the_field_and_the_limit() {
+    for (text, message) in [
+        (
+            "retention: {logs: 7d}",
+            "\"logs\" is not default or one of trace",
+        ),
+        (
+            "retention: {log: 6m}",
+            "\"6m\" is not forever or a duration of 1d",
+        ),
+        ("retention: {log: 0s}", "is not forever"),
+        (
+            "limits: {bytes_per_day: much}",
+            "\"much\" is not a whole number",
+        ),
+        ("limits: {events_per_day: -1}", "-1 is not a whole number"),
+        (
+            "rules: [{name: a, drop: true}]",
+            "rules[0]: where: is missing",
+        ),
+        ("rules: [{name: a, where: b}]", "exactly one of"),
+        ("rules: [{where: b, drop: true}]", "name: is missing"),
+        (
+            "rules: [{name: a, sample: 10}]",
+            "0.1 keeps one trace in ten",
+        ),
+        (
+            "rules: [{name: a, remove: timestamp}]",
+            "every event needs timestamp",
+        ),
+        (
+            "rules: [{name: a, remove: http.body}]",
+            "attributes.http.body?",
+        ),
+        (
+            "rules: [{name: a, sample: 1}, {name: a, sample: 1}]",
+            "rules[1]: name: \"a\" is used twice",
+        ),
+        ("rule: []", "rule"),
+    ] {
+        let error = Policy::read(text.as_bytes()).unwrap_err().0;
+        assert!(error.contains(message), "{text}: {error}");
+    }
+}
+
+#[test]
+fn tenant_lowers_its_bounds_and_cannot_raise_them() {
+    let mut settings = Settings::default();
+    settings.usual.retention = Retention::of_all(Kept::Millis(1));
+    let defaults = Stored::granting(policy(
+        "{retention: {default: 90d, log: 7d}, limits: {bytes_per_day: 1KiB}}",
+    ));
+    let mut own = Stored::granting(policy(
+        "{retention: {track: forever}, limits: {events_per_day: 100}}",
+    ));
+    own.policy = policy("{retention: {default: 30d}, limits: {events_per_second: 5}}");
+    let layers = Layers::new("acme", Some(&own), Some(&defaults), &settings);
+    layers.check().unwrap();
+    let kept = [EventType::Log, EventType::Track].map(|kind| layers.kept(kind).to_string());
+    assert_eq!(kept, ["7d", "30d"]);
+    assert_eq!(
+        layers.limits().all().map(|limit| limit.unwrap().0),
+        [5, 0, 100, 1024]
+    );
+
+    for (text, message) in [
+        ("retention: {log: 8d}", "retention.log: 8d is more than 7d"),
+        ("limits: {events_per_day: 101}", "101 is more than 100"),
+        ("limits: {bytes_per_day: 0}", "no limit is more than 1024"),
+    ] {
+        own.policy = policy(text);
+        let layers = Layers::new("acme", Some(&own), Some(&defaults), &settings);
+        assert!(layers.check().unwrap_err().0.contains(message), "{text}");
+        assert_eq!(layers.kept(EventType::Log).to_string(), "7d");
+        assert_eq!(layers.kept(EventType::Track), Kept::Forever);
+        assert_eq!(
+            layers.limits().all().map(|limit| limit.unwrap().0),
+            [0, 0, 100, 1024]
+        );
+    }
+}
+
+#[test]
+fn weight_includes_the_sampling_of_the_sender() {
+    let data = weighted(r#"{"kind":2,"trace_state":"a=b, ot=rv:1;th:c"}"#, 0.5).unwrap();
+    assert_eq!(data, r#"{"kind":2,"trace_state":"ot=th:e;rv:1,a=b"}"#);
+    assert!((span_weight(&weighted("", 0.1).unwrap()) - 10.0).abs() < 1e-9);
+}
+
+fn spans(traces: u32) -> EventBatch {
+    let mut builder = BatchBuilder::new(TenantId::default(), 0);
+    let shared = builder.shared(|row| {
+        row.json(
+            Column::Context,
+            r#"{"resource":{"token":"secret","zone":"a"}}"#,
+        )
+    });
+    for number in 0..2 * traces {
+        builder.row(Some(shared), |row| {
+            row.str(Column::Id, &number.to_string());
+            row.str(Column::EventType, "trace");
+            row.str(Column::EventName, "span");
+            row.int(Column::Timestamp, 1);
+            row.str(Column::TraceId, &format!("{:032x}", number / 2));
+            row.str(Column::HttpUrl, "secret");
+            row.otlp(Column::Attributes, |list| {
+                list.str("http.body", "secret");
+                list.int("size", 1);
+            });
+        });
+    }
+    builder.finish().unwrap()
+}
+
+#[test]
+fn sampling_keeps_whole_traces_and_the_first_rule_decides() {
+    let (batch, actions) = (spans(10_000), [1.0, 0.1, 0.0].map(Action::Keep));
+    let mut fates = Fates::new(&batch);
+    fates.add(&actions[0], 0..100);
+    fates.add(&actions[1], 0..batch.len());
+    fates.add(&actions[2], 0..batch.len());
+    assert!((0..100).all(|at| !fates.is_dropped(at)));
+    assert!((0..batch.len()).all(|at| fates.is_dropped(at) == fates.is_dropped(at ^ 1)));
+    let traces = (fates.apply().unwrap().unwrap().len() - 100) / 2;
+    assert!((900..1_100).contains(&traces), "{traces}");
+}
+
+#[test]
+fn removed_fields_leave_the_bytes_of_the_batch() {
+    let rule =
+        &policy("rules: [{name: a, remove: [http_url, attributes.http, context.resource.token]}]")
+            .rules[0];
+    let (batch, action) = (spans(2), rule.action().unwrap());
+    let count = |rows, text: &str| {
+        let mut fates = Fates::new(&batch);
+        fates.add(&action, 0..rows);
+        let body = fates.apply().unwrap().unwrap().body().clone();
+        memchr::memmem::find_iter(&body, text).count()
+    };
+    assert_eq!(
+        [count(4, "secret"), count(4, "size"), count(4, "zone")],
+        [0, 4, 1]
+    );
+    assert_eq!(count(3, "secret"), 3, "the last event keeps its three");
+}
+
+fn leaves(path: &str, value: &Value, all: &mut Vec<(String, Value)>) {
+    match value {
+        Value::Object(members) => members
+            .iter()
+            .for_each(|(key, value)| leaves(&format!("{path}{key}."), value, all)),
+        _ => all.push((path.to_owned(), value.clone())),
+    }
+}
+
+proptest! {
+    #![proptest_config(Config { rng_seed: RngSeed::Fixed(61), failure_persistence: None, ..Config::default() })]
+
+    #[test]
+    fn exactly_the_values_below_a_path_are_removed(
+        document in any::<u8>().prop_map(|number| json!(number)).prop_recursive(3, 20, 4, |inner| {
+            prop::collection::btree_map("[ab\"](\\.[ab])?", inner, 0..4).prop_map(|map| json!(map))
+        }),
+        path in "[ab\"](\\.[ab]){0,2}",
+    ) {
+        let left = without(&document.to_string(), &[&path]).map_or(document.clone(), |json| json.parse().unwrap());
+        let (mut expected, mut found) = (Vec::new(), Vec::new());
+        leaves("", &document, &mut expected);
+        leaves("", &left, &mut found);
+        expected.retain(|(name, _)| !name.starts_with(&format!("{path}.")));
+        prop_assert_eq!(found, expected);
+    }
+
+    #[test]
+    fn changed_document_is_refused_or_survives_its_json(at in 0..150_usize, text in "[ -~\n]{0,4}") {
+        let mut file = "retention: {log: 7d, track: forever}\nlimits: {bytes_per_day: 1GiB}\nrules:\n- {name: a, where: b, sample: 0.5}\n- {name: c, remove: [data.a, http_url]}".to_owned();
+        file.insert_str(at.min(file.len()), &text);
+        if let Ok(read) = Policy::read(file.as_bytes()) {
+            prop_assert_eq!(Policy::read(&serde_json::to_vec(&read).unwrap()).unwrap(), read);
+        }
+    }
+}

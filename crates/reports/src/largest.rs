@@ -1,0 +1,140 @@
+//! The attributes, log patterns and metrics that take the most space (`docs/usage.md`).
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use watershed_query::QueryError;
+use watershed_schema::proto::{Largest, LargestResponse};
+
+use crate::selection::between;
+use crate::{Reader, Selection};
+
+const DAY_US: i64 = 86_400_000_000;
+const LISTED_MAX: usize = 20;
+/// The events whose attributes are examined.
+const SAMPLED: u64 = 2_000;
+const NAMES_MAX: usize = 10_000;
+const NAME_BYTES_MAX: usize = 128;
+/// Of a larger document, only the column is named.
+const DOCUMENT_BYTES_MAX: usize = 1 << 20;
+const COLUMNS: [&str; 3] = ["attributes", "properties", "context"];
+
+#[derive(Deserialize)]
+struct Sum {
+    #[serde(default)]
+    name: String,
+    events: u64,
+    #[serde(default)]
+    bytes: u64,
+}
+
+impl Reader {
+    /// Estimates them for the 24 hours before this time.
+    pub async fn largest(&self, now_us: i64) -> Result<LargestResponse, QueryError> {
+        let day = Selection {
+            search: String::new(),
+            from_us: now_us - DAY_US,
+            to_us: now_us,
+        };
+        let range = between(day.from_us, day.to_us);
+        let metrics = format!(
+            "SELECT left(metric_name, 200) AS name, count(*) AS events, sum(coalesce(octet_length(attributes), 0) \
+             + coalesce(octet_length(metric_buckets), 0) + 16) AS bytes FROM events \
+             WHERE {range} AND event_type = 'metric' GROUP BY 1 ORDER BY 3 DESC, 1 LIMIT {LISTED_MAX}"
+        );
+        let metric = |Sum {
+                          name,
+                          events,
+                          bytes,
+                      }| Largest {
+            search: watershed_panels::term("metric_name", Some(&name)),
+            name,
+            events,
+            bytes,
+        };
+        Ok(LargestResponse {
+            attributes: first(self.attribute_sizes(&range).await?),
+            patterns: first(self.log_patterns(&day).await?.sizes()),
+            metrics: self
+                .select(metrics)
+                .await?
+                .into_iter()
+                .map(metric)
+                .collect(),
+        })
+    }
+
+    async fn attribute_sizes(&self, range: &str) -> Result<Vec<Largest>, QueryError> {
+        let all = self
+            .select::<Sum>(format!(
+                "SELECT count(*) AS events FROM events WHERE {range}"
+            ))
+            .await?;
+        let all = all.first().map_or(0, |sum| sum.events);
+        // Sequence numbers would follow the rhythm of the senders' batches, unless they are mixed.
+        let sql = format!(
+            "SELECT {} FROM events WHERE {range} AND _seq % 1000003 * 618041 % 1000003 % {} = 0",
+            COLUMNS.join(", "),
+            all.div_ceil(SAMPLED).clamp(1, 1_000_003),
+        );
+        let (mut batches, mut sampled) = (self.batches(&sql).await?, 0);
+        let mut sizes = BTreeMap::<String, [u64; 2]>::new();
+        while let Some(batch) = futures::TryStreamExt::try_next(&mut batches).await? {
+            sampled += batch.num_rows() as u64;
+            for (column, values) in COLUMNS.into_iter().zip(batch.columns()) {
+                for json in arrow::array::AsArray::as_string::<i32>(values)
+                    .iter()
+                    .flatten()
+                {
+                    add_members(column, json, &mut sizes);
+                }
+            }
+        }
+        let scaled = |part: u64| {
+            (u128::from(part) * u128::from(all) / u128::from(sampled.max(1)))
+                .try_into()
+                .unwrap_or(u64::MAX)
+        };
+        let largest = |(name, [events, bytes]): (String, [u64; 2])| Largest {
+            search: watershed_panels::term(&name, None)
+                .trim_start_matches('-')
+                .to_owned(),
+            name,
+            events: scaled(events),
+            bytes: scaled(bytes),
+        };
+        Ok(sizes.into_iter().map(largest).collect())
+    }
+}
+
+fn add_members(parent: &str, json: &str, sizes: &mut BTreeMap<String, [u64; 2]>) {
+    let members = (json.len() <= DOCUMENT_BYTES_MAX)
+        .then(|| serde_json::from_str::<BTreeMap<String, &RawValue>>(json).ok());
+    let Some(members) = members.flatten() else {
+        return add(parent.to_owned(), json.len(), sizes);
+    };
+    for (key, value) in members {
+        match format!("{parent}.{key}") {
+            name if name == "context.resource" => add_members(&name, value.get(), sizes),
+            name if name.len() > NAME_BYTES_MAX => {
+                add(parent.to_owned(), key.len() + value.get().len(), sizes);
+            }
+            name => add(name, key.len() + value.get().len(), sizes),
+        }
+    }
+}
+
+fn add(name: String, bytes: usize, sizes: &mut BTreeMap<String, [u64; 2]>) {
+    if sizes.len() < NAMES_MAX || sizes.contains_key(&name) {
+        let [events, sum] = sizes.entry(name).or_default();
+        (*events, *sum) = (*events + 1, *sum + bytes as u64);
+    }
+}
+
+fn first(mut all: Vec<Largest>) -> Vec<Largest> {
+    all.sort_by_key(|one| Reverse(one.bytes));
+    all.truncate(LISTED_MAX);
+    all
+}

@@ -1,0 +1,28 @@
+//! The settings of the service that can change while the node runs.
+
+use std::sync::Arc;
+
+use watershed_access::SignIn;
+use watershed_notify::Notifier;
+use watershed_sources::redact::Redactions;
+use watershed_sources::{Countries, RecordLimits};
+
+/// A request keeps the settings with which it has started.
+pub struct Settings {
+    pub redactions: Redactions,
+    pub records: RecordLimits,
+    /// The retention and the rate limits of tenants, which policies override.
+    pub bounds: watershed_policy::Settings,
+    pub visitors: Visitors,
+    pub notifier: Notifier,
+    /// Set if `[oidc]` names a provider.
+    pub sign_in: Option<SignIn>,
+}
+
+/// The settings `[visitors]`.
+#[derive(Default)]
+pub struct Visitors {
+    pub country_header: Option<String>,
+    pub address_header: Option<String>,
+    pub countries: Option<Arc<Countries>>,
+}

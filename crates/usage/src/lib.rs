@@ -1,0 +1,11 @@
+//! Counts of events and bytes by day, tenant, event type and service (`docs/usage.md`). No I/O.
+
+mod day;
+mod ledger;
+mod meter;
+mod tally;
+
+pub use day::Day;
+pub use ledger::{Ledger, Part};
+pub use meter::Meter;
+pub use tally::{Amount, Counts, Key, OTHER, Tally};
