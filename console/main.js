@@ -20,6 +20,7 @@ let shown = { key: "", lifetime: new AbortController(), update() {} };
 
 async function route() {
   const name = currentView();
+  if (name === "sign-in") return (await import("./ui/dialogs.js")).showSignIn(page);
   for (const [view, { tab, values }] of tabs) {
     tab.setAttribute("href", link(view, values));
     tab.ariaCurrent = view === name ? "page" : null;

@@ -76,3 +76,6 @@ export function formatOf(names) {
   if (names.every((name) => /_ms\)?$/.test(name))) return duration;
   return names.every((name) => /(bytes|_size)\)?$/.test(name)) ? bytes : undefined;
 }
+
+/** @param {string} text */
+export const shellQuote = (text) => `'${text.replaceAll("'", "'\\''")}'`;

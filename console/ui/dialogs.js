@@ -2,6 +2,7 @@
 import { apiKey, isKeyRemembered, setApiKey } from "../lib/api.js";
 import { errorBox, h } from "../lib/dom.js";
 import { dateTime } from "../lib/format.js";
+import { finishSignIn, hasProvider, signOut, startSignIn } from "../lib/sign-in.js";
 import { currentRange, rangeParams, zoneOffset } from "../lib/time.js";
 import { linkWith, param, setParams } from "../lib/url.js";
 import { button, muted, select } from "./parts.js";
@@ -43,17 +44,42 @@ export function promptForKey(rejection) {
   const key = keyInput(true);
   const remember = rememberBox();
   const hint = muted("This server requires an API key with the query scope.");
-  prompt ??= showForm("Sign in", "Sign in", [
-    hint,
-    rejection && errorBox(rejection),
-    h("label", {}, "API key", key),
-    remember.label,
-  ]).then((entered) => {
-    if (entered) setApiKey(key.value.trim(), remember.box.checked);
-    prompt = undefined;
-    return entered;
-  });
+  const ask = (/** @type {boolean} */ offersProvider) =>
+    showForm("Sign in", "Sign in", [
+      offersProvider ? providerButton(() => remember.box.checked) : hint,
+      rejection && errorBox(rejection),
+      h("label", {}, "API key", key),
+      remember.label,
+    ]);
+  prompt ??= hasProvider()
+    .then(ask)
+    .then((entered) => {
+      if (entered) setApiKey(key.value.trim(), remember.box.checked);
+      prompt = undefined;
+      return entered;
+    });
   return prompt;
+}
+
+/** A button that shows the error of its action. @param {string} label @param {() => Promise<void>} action */
+function actionButton(label, action, attributes = {}) {
+  const failure = h("div");
+  const run = () => action().catch((error) => failure.replaceChildren(errorBox(error)));
+  return h("div", "stack", button(label, run, attributes), failure);
+}
+
+/** @param {() => boolean} remembers */
+const providerButton = (remembers) =>
+  actionButton("Sign in with your company account", () => startSignIn(remembers()), { class: "primary" });
+
+/** The page to which the provider redirects. @param {HTMLElement} page */
+export async function showSignIn(page) {
+  try {
+    location.replace(await finishSignIn());
+  } catch (error) {
+    page.replaceChildren(h("div", "empty", h("h1", {}, "Sign-in failed"), errorBox(error), providerButton(isKeyRemembered)));
+    page.ariaBusy = "false";
+  }
 }
 
 export async function editSettings() {
@@ -69,6 +95,7 @@ export async function editSettings() {
     !(await showForm("Settings", "Save", [
       ...labels,
       remember.label,
+      apiKey() && actionButton("Sign out", signOut),
       muted("Keyboard: / searches, j and k move, Enter opens, Esc closes."),
     ]))
   )

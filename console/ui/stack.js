@@ -23,13 +23,18 @@ function partsOf(text) {
   for (const line of text.trimEnd().split(/\r?\n/)) {
     const last = parts.at(-1);
     const isCode = /^\s+File "/.test(last?.text ?? "") && line.startsWith("    ");
+    const isMappedCode = line.startsWith("      | ");
     const isPath = /^\s*\d+: /.test(last?.text ?? "") && /^\s+at /.test(line);
-    if (last && (isCode || isPath)) last.text += `\n${line}`;
+    if (last && (isCode || isMappedCode || isPath)) last.text += `\n${line}`;
     else parts.push({ text: line, kind: FRAME.test(line) ? "own" : "text" });
   }
-  for (const part of parts) if (part.kind === "own" && LIBRARY.test(part.text)) part.kind = "library";
+  for (const part of parts) if (part.kind === "own" && isLibrary(part.text)) part.kind = "library";
   return parts;
 }
+
+/** A source map or an SDK marks the frames whose paths mislead. @param {string} frame */
+const isLibrary = (frame) =>
+  / \[library\]$/m.test(frame) || (!/ \[app\]$|^ {6}\| /m.test(frame) && LIBRARY.test(frame));
 
 /** @param {string} text @returns {HTMLElement} */
 export function stackTrace(text) {

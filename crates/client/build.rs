@@ -13,6 +13,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "analytics",
         "alerts",
         "policies",
+        "source_maps",
     ]
     .map(|name| format!("watershed/v1/{name}.proto"));
     let descriptors = protox::compile(files, ["proto"])?;

@@ -55,13 +55,43 @@ fn models() {
 }
 
 #[test]
+fn policies() {
+    run("policies");
+}
+
+#[test]
+fn reload() {
+    run("reload");
+}
+
+#[test]
 fn rows() {
     run("rows");
 }
 
 #[test]
+fn sentry() {
+    run("sentry");
+}
+
+#[test]
 fn services() {
     run("services");
+}
+
+#[test]
+fn sign_in() {
+    run("sign-in");
+}
+
+#[test]
+fn source_maps() {
+    run("source-maps");
+}
+
+#[test]
+fn usage() {
+    run("usage");
 }
 
 #[test]
@@ -110,6 +140,11 @@ mod long {
     #[test]
     fn desk() {
         run("desk");
+    }
+
+    #[test]
+    fn desk_sentry() {
+        run("desk-sentry");
     }
 
     #[test]

@@ -12,7 +12,7 @@ use std::process::Command;
 
 use anyhow::Context as _;
 
-use unpacked::{ALERTMANAGER, JAEGER, NGINX, PROMETHEUS, SEAWEEDFS, VALKEY};
+use unpacked::{ALERTMANAGER, JAEGER, NGINX, NODE_22, PROMETHEUS, SEAWEEDFS, VALKEY};
 
 const NEXTEST: &str = "cargo-nextest@0.9.143";
 const UV: &str = "uv==0.13.15";
@@ -38,7 +38,7 @@ pub(crate) fn task(root: &Path, flags: impl Iterator<Item = String>) -> anyhow::
 pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
     let folder = target(root).join("foreign");
     // `test` finds and reports the programs that remain missing.
-    let long = [NGINX, JAEGER, VALKEY].into_iter().filter(|_| all);
+    let long = [NGINX, JAEGER, VALKEY, NODE_22].into_iter().filter(|_| all);
     let servers = [PROMETHEUS, ALERTMANAGER].into_iter().chain(long);
     let results = servers.map(|server| server.install(root));
     let kubernetes = all.then(|| kubernetes::install(root));
@@ -74,14 +74,10 @@ pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
         &root.join("tests/foreign/package.json"),
         &folder.join("node"),
     )?;
-    node(
-        &root.join("tests/foreign/browser/package.json"),
-        &folder.join("browser"),
-    )?;
-    node(
-        &root.join("tests/foreign/mcp/package.json"),
-        &folder.join("mcp"),
-    )?;
+    for name in ["browser", "mcp", "sentry"] {
+        let pins = root.join("tests/foreign").join(name).join("package.json");
+        node(&pins, &folder.join(name))?;
+    }
     worker(root, &folder.join("worker"))?;
     let nextest = Command::new(env!("CARGO"))
         .args(["nextest", "--version"])

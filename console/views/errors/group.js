@@ -13,8 +13,8 @@ import { keepActions } from "../../ui/keep.js";
 import { button, card, heading, linkButton, muted, stats, swatch, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
-import { stackTrace } from "../../ui/stack.js";
 import { table } from "../../ui/table.js";
+import { breadcrumbs, stackWithCode } from "./code.js";
 import { context, places, precedingEvents } from "./context.js";
 import { mergedCard, mergeInto } from "./merge.js";
 import { ago, load } from "./parts.js";
@@ -85,8 +85,9 @@ async function render(signal) {
     card(
       heading("Stack trace", muted(shown.timestamp && dateTime(parseTime(shown.timestamp))), links(shown)),
       context(shown),
-      shown.error_stack ? stackTrace(shown.error_stack) : h("p", "pad muted", "This exception has no stack trace."),
+      ...stackWithCode(shown),
     ),
+    breadcrumbs(shown),
     before,
     where,
     mergedCard(group),

@@ -1,7 +1,5 @@
 /** @file One line to copy for each source. */
-
-/** @param {string} text */
-const shellQuote = (text) => `'${text.replaceAll("'", "'\\''")}'`;
+import { shellQuote } from "../../lib/format.js";
 
 /** @param {{ http: string, grpc: string, tenant: string, needsKey: boolean }} server */
 export function sources({ http, grpc, tenant, needsKey }) {
@@ -28,6 +26,11 @@ export function sources({ http, grpc, tenant, needsKey }) {
       name: "Web pages with replay",
       hint: "Copy umd/rrweb.min.js from the npm package rrweb to your site",
       line: `<script src="/rrweb.min.js"></script>\n${tag(" data-replay")}`,
+    },
+    {
+      name: "Sentry",
+      hint: needsKey ? "The DSN for its SDKs, with a key that can only ingest" : "The DSN for its SDKs",
+      line: `${http.replace("://", `://${needsKey ? "INGEST_KEY" : "web"}@`)}/1`,
     },
     {
       name: "Segment",

@@ -118,6 +118,24 @@ impl Caller {
         self.key.is_some()
     }
 
+    /// The name of the caller's key.
+    #[must_use]
+    pub fn key_name(&self) -> Option<&str> {
+        self.key.as_ref().map(|key| key.record.name.as_str())
+    }
+
+    /// Refuses a key that can do more than ingest, where the client passes it on to others.
+    pub fn require_only_ingest(&self) -> Result<(), Refusal> {
+        match self
+            .key
+            .as_ref()
+            .is_none_or(|key| key.record.scopes == [rights::INGEST])
+        {
+            true => Ok(()),
+            false => Err(self.deny(Denial::NotOnlyIngest)),
+        }
+    }
+
     /// Whether the caller showed a key that web pages have.
     #[must_use]
     pub fn is_public(&self) -> bool {

@@ -31,6 +31,10 @@ pub enum Denial {
     Origin(String),
     #[error("a public key works only for the HTTP endpoints that web pages send to")]
     PublicKey,
+    #[error(
+        "the key of a DSN must have only the scope `ingest`, because Sentry's SDKs pass it on to other services"
+    )]
+    NotOnlyIngest,
 }
 
 impl Denial {
@@ -42,7 +46,7 @@ impl Denial {
             Self::InvalidKey => "invalid_key",
             Self::Expired => "expired_key",
             Self::Revoked => "revoked_key",
-            Self::Scope(_) | Self::PublicKey => "scope",
+            Self::Scope(_) | Self::PublicKey | Self::NotOnlyIngest => "scope",
             Self::Tenant(_) | Self::NoTenant | Self::AllTenants | Self::AuditReadOnly => "tenant",
             Self::Origin(_) => "origin",
         }

@@ -21,8 +21,10 @@ use watershed_hot::ScanRequest;
 use watershed_lake::backup::{CheckedFile, Export, ExportedFile};
 use watershed_lake::integrity::archived_below;
 use watershed_lake::{Lake, Pinned};
+use watershed_schema::proto::ControlState;
 use watershed_schema::proto::{BackupRequest, BackupResponse, DeadLetter, LogAppend};
 use watershed_schema::{Positions, Seq};
+use watershed_sourcemaps::{FOLDER, Index, Pointer};
 
 use crate::control_copy::drop_unused_shards;
 use crate::manifest::{self, FORMAT, MANIFEST, Manifest, RECENT_IDS, key_of, name_of};
@@ -144,6 +146,9 @@ impl Job {
             manifest.events += sent.to_seq_exclusive - sent.from_seq;
             manifest.shards.push(sent);
         }
+        if let Some(shared) = shared {
+            Box::pin(self.source_maps(shared, &control, &mut manifest)).await?;
+        }
         for dead_letter in dead_letters {
             // The rows of a later one are among the hot events.
             let is_archived = manifest.shards[dead_letter.shard as usize].from_seq
@@ -169,6 +174,48 @@ impl Job {
         self.send(MANIFEST, serde_json::to_vec(&manifest)?.into(), true)
             .await?;
         tracing::info!(events = manifest.events, "a backup was sent");
+        Ok(())
+    }
+
+    /// Their files never change, so a name identifies its content.
+    async fn source_maps(
+        &mut self,
+        shared: &Pinned,
+        control: &ControlState,
+        manifest: &mut Manifest,
+    ) -> anyhow::Result<()> {
+        let objects = control
+            .objects
+            .iter()
+            .flat_map(|all| &all.tenants)
+            .flat_map(|tenant| &tenant.objects);
+        for object in
+            Vec::from_iter(objects.filter(|object| object.kind == watershed_sourcemaps::KIND))
+        {
+            let Pointer { index } = serde_json::from_slice(&object.value)?;
+            let Some((json, _)) = shared.read_side_file(&format!("{FOLDER}/{index}")).await? else {
+                tracing::warn!(
+                    index,
+                    "the backup omits an index of source maps that is not in the lake"
+                );
+                continue;
+            };
+            let maps: Index = serde_json::from_slice(&json)?;
+            for file in Vec::from_iter(maps.files().into_keys().chain([index.as_str()])) {
+                let (path, name) = (
+                    format!("{FOLDER}/{file}"),
+                    name_of(file.as_bytes(), "source-map"),
+                );
+                if self.is_new(&name) {
+                    let found = shared.read_side_file(&path).await?;
+                    let (content, _) = found.with_context(|| {
+                        format!("the source map {path} is missing: upload or delete its release")
+                    })?;
+                    self.send(&name, content, true).await?;
+                }
+                manifest.side_files.insert(path, name);
+            }
+        }
         Ok(())
     }
 

@@ -1,5 +1,7 @@
 //! The manifest of a backup, which names all its files.
 
+use std::collections::BTreeMap;
+
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
 use watershed_lake::backup::Columns;
@@ -28,6 +30,9 @@ pub(crate) struct Manifest {
     /// The shared table first.
     pub(crate) tables: Vec<Table>,
     pub(crate) dead_letters: Vec<DeadLetter>,
+    /// The files of source maps, by their names beside the shared table.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) side_files: BTreeMap<String, String>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -121,7 +126,10 @@ impl Manifest {
             .dead_letters
             .iter()
             .flat_map(|one| [&one.record, &one.rows]);
-        hot.chain(lake).chain(dead_letters).chain([&self.control])
+        hot.chain(lake)
+            .chain(dead_letters)
+            .chain(self.side_files.values())
+            .chain([&self.control])
     }
 }
 

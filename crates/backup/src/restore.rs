@@ -159,6 +159,13 @@ impl Job<'_> {
                 shared.claim(&founder.owner()).await?;
                 self.tables(lake).await?;
             }
+            // A lake that is kept may have lost them since.
+            for (path, name) in &self.manifest.side_files {
+                let shared = lake.pin().await?;
+                self.repository
+                    .copy(name, &shared, &shared.side_file_path(path))
+                    .await?;
+            }
             (watermark, highest) = (lake.watermark().await?, lake.highest_watermark().await?);
             dead_letters = self.dead_letters(lake, keep_lake).await?;
         }

@@ -20,6 +20,7 @@ pub(crate) mod send;
 pub(crate) mod serve;
 pub(crate) mod services;
 pub(crate) mod settings;
+pub(crate) mod sourcemaps;
 pub(crate) mod sources;
 pub(crate) mod sql;
 pub(crate) mod status;

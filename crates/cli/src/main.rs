@@ -20,7 +20,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use watershed_bench as bench;
 
 use commands::analytics::{cohort, funnel, paths, ratio, sessions, track};
-use commands::{alerts, dashboards, import, manual, policies, promql, sql, usage};
+use commands::{alerts, dashboards, import, manual, policies, promql, sourcemaps, sql, usage};
 use commands::{
     cdc, cluster, demo, doctor, keys, lake, query, search, send, serve, services, settings,
     sources, status, tail, trace,
@@ -110,6 +110,9 @@ enum Command {
     /// List the sources with their endpoints and example payloads.
     #[command(after_help = sources::EXAMPLES)]
     Sources(sources::Flags),
+    /// Upload, list and delete the source maps of JavaScript bundles.
+    #[command(after_help = sourcemaps::EXAMPLES)]
+    Sourcemaps(sourcemaps::Flags),
     /// Stream the changes of a database to a node.
     #[command(after_help = cdc::EXAMPLES)]
     Cdc(cdc::Flags),
@@ -198,6 +201,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Cdc(flags) => runtime()?.block_on(Box::pin(cdc::run(flags))),
         Command::Usage(flags) => block_on(usage::run(flags)),
         Command::Policies(flags) => block_on(policies::run(flags)),
+        Command::Sourcemaps(flags) => block_on(sourcemaps::run(flags)),
         Command::Keys(flags) => block_on(keys::run(flags)),
         Command::Status(flags) => block_on(status::run(flags)),
         Command::Cluster(flags) => block_on(cluster::run(flags)),

@@ -35,6 +35,7 @@ mod refused;
 mod row;
 mod search;
 mod sender;
+mod source_maps;
 mod start;
 mod subscription;
 mod subscriptions;
@@ -62,6 +63,7 @@ pub use query::QueryStream;
 pub use refused::Refused;
 pub use search::Search;
 pub use serde_json::json;
+pub use source_maps::SourceMaps;
 pub use start::{NoStart, Start};
 pub use subscription::Subscription;
 pub use subscriptions::{Change, Subscriber, Subscriptions};
@@ -79,6 +81,9 @@ pub use watershed_schema::proto::{
     DescribeLakeResponse, Event, Filter, GapReason, LakeFile, LakePartition, LakeRange,
     LakeSnapshot, ListFilesResponse, MaintenanceJob, NodeStatus, Object, OnLag, Purged, Replayed,
     ReplicaStatus, ShardStatus, StatusResponse, TenantStatus, UpkeepStep,
+};
+pub use watershed_schema::proto::{
+    DeleteSourceMapsRequest, SourceMapFile, StoredSourceMap, UploadSourceMapsRequest,
 };
 pub use watershed_schema::proto::{
     Largest, LargestResponse, PolicyPreview, RetentionPreview, RulePreview, StoredPolicy,

@@ -22,7 +22,7 @@ pub fn fingerprint(kind: &str, message: &str, stack: &str) -> Option<String> {
         write_template(message, &mut key);
         return Some(hash(&key));
     };
-    let is_minified = is_minified(&stack);
+    let is_minified = first.code.is_empty() && is_minified(&stack);
     if is_minified {
         // The callers may be a framework's, and Safari omits those that end with the call.
         let name = Some(&*first.function).filter(|name| name.len() > MINIFIED_BYTES_MAX);

@@ -12,4 +12,5 @@ mod template;
 
 pub use fingerprint::{culprit, fingerprint, former_fingerprint, short_type};
 pub use patterns::{Pattern, patterns};
+pub use stack::{CODE_PREFIX, frame_mark, is_library_path, without_mark};
 pub use template::write_template;

@@ -20,9 +20,11 @@ pub(crate) struct Frame<'a> {
     pub(crate) position: &'a str,
     /// The publisher's namespace, in the languages whose paths do not show it.
     pub(crate) owner: &'a str,
-    /// The line of source code, which only Python prints.
+    /// The line of source code, which Python prints and source maps add.
     pub(crate) code: &'a str,
     pub(crate) is_library: bool,
+    /// Whether its mark says that it is the application's.
+    pub(crate) is_own: Option<bool>,
     /// Whether it is JavaScript.
     pub(crate) is_script: bool,
     /// Whether unrelated code has the same name, as the closures of a list of routes do.
@@ -59,12 +61,40 @@ const LIBRARY_PATHS: &[&str] = &[
     ".cargo/git",
 ];
 
+/// Whether a file is in a folder of libraries.
+///
 /// One pass over a short path is several times faster than a search for each part.
-fn is_library_path(path: &[u8]) -> bool {
+#[must_use]
+pub fn is_library_path(path: &str) -> bool {
+    let path = path.as_bytes();
     path.windows(2).enumerate().any(|(at, start)| {
         let mut parts = LIBRARY_PATHS.iter().map(|part| part.as_bytes());
         parts.any(|part| part[..2] == *start && path[at..].starts_with(part))
     })
+}
+
+/// The start of the line with a frame's code, which a source map adds below it.
+pub const CODE_PREFIX: &str = "      | ";
+const LIBRARY_MARK: &str = " [library]";
+const OWN_MARK: &str = " [app]";
+
+/// The text after a frame that says whose it is. Empty if its path shows that.
+#[must_use]
+pub fn frame_mark(path: &str, is_own: bool) -> &'static str {
+    match (is_own, is_library_path(path) || path.starts_with("node:")) {
+        (true, true) => OWN_MARK,
+        (false, false) => LIBRARY_MARK,
+        _ => "",
+    }
+}
+
+/// A frame without its [mark](frame_mark), and whether that says that it is the application's.
+#[must_use]
+pub fn without_mark(line: &str) -> (&str, Option<bool>) {
+    let marked = |mark, is_own| line.strip_suffix(mark).map(|frame| (frame, Some(is_own)));
+    marked(OWN_MARK, true)
+        .or(marked(LIBRARY_MARK, false))
+        .unwrap_or((line, None))
 }
 
 impl<'a> Stack<'a> {
@@ -87,6 +117,7 @@ impl<'a> Stack<'a> {
             .lines()
             .rev()
             .take_while(|_| !is_python)
+            .filter(|line| !line.starts_with(CODE_PREFIX))
             .find_map(reader);
         found.unwrap_or(common)(text)
     }
@@ -108,7 +139,8 @@ impl<'a> Stack<'a> {
             python::read(text)
         };
         for frame in &mut stack.frames {
-            frame.is_library |= is_library_path(frame.path.as_bytes());
+            let is_known = || frame.is_library || is_library_path(frame.path);
+            frame.is_library = frame.is_own.map_or_else(is_known, |is_own| !is_own);
         }
         stack
     }

@@ -3,6 +3,7 @@
 mod access;
 mod alerts;
 mod connections;
+mod errors;
 mod explain;
 mod file;
 mod http;
@@ -34,6 +35,7 @@ use watershed_sources::redact;
 
 pub(crate) use alerts::AlertsConfig;
 pub(crate) use connections::ConnectionsConfig;
+pub(crate) use errors::{SentryConfig, SourceMapsConfig};
 pub(crate) use http::HttpConfig;
 pub use lake::{LakeConfig, S3Config};
 pub(crate) use limits::LimitsConfig;
@@ -188,6 +190,10 @@ pub struct Config {
     pub promql: PromqlConfig,
     /// Notifications of alerts: `[alerts]`.
     pub alerts: AlertsConfig,
+    /// Source maps: `[sourcemaps]`.
+    pub sourcemaps: SourceMapsConfig,
+    /// Events of Sentry's SDKs: `[sentry]`.
+    pub sentry: SentryConfig,
     /// Sign-in: `[oidc]`.
     pub oidc: OidcConfig,
     /// The Iceberg lake: `[lake]`.
@@ -263,6 +269,8 @@ impl Default for Config {
             persons: PersonsConfig::default(),
             promql: PromqlConfig::default(),
             alerts: AlertsConfig::default(),
+            sourcemaps: SourceMapsConfig::default(),
+            sentry: SentryConfig::default(),
             oidc: OidcConfig::default(),
             lake: LakeConfig::default(),
             is_shards_set: false,
@@ -409,6 +417,7 @@ impl Config {
             return range("alerts", &format!("{error:#}"));
         }
         self.oidc.sign_in()?;
+        self.sourcemaps.limits()?;
         self.lake.maintenance()?;
         Ok(self)
     }

@@ -155,6 +155,7 @@ async fn run(
         never = restarted("contact", || lifecycle::watch_contact(&node, &streams)) => match never {},
         never = restarted("rules", || service.run_rules()) => match never {},
         never = restarted("usage", || service.record_usage()) => match never {},
+        never = restarted("source-maps", || service.maintain_source_maps()) => match never {},
         never = reload::follow(reloads, &config, &own_url, &service) => match never {},
         never = restarted("states", || engine.keep_states_ready()) => match never {},
         never = restarted("control-copy", || async { copier.lock().await.run().await }) => match never {},

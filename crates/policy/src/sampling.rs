@@ -1,12 +1,12 @@
 //! The decision to keep an event, and its record in the trace state.
 
-use watershed_schema::{Column, Row};
+use watershed_schema::{Column, Row, sampling_threshold};
 use watershed_traces::span_weight;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::field::{Members, object};
 
-/// OpenTelemetry's thresholds have 56 bits.
+/// The values of a hash without its last byte.
 const ALL: f64 = (1_u64 << 56) as f64;
 /// The ring hashes trace ids too, and the kept traces must not all be on one shard.
 const SEED: u64 = 0x7361_6d70_6c65;
@@ -41,14 +41,7 @@ pub(crate) fn weighted(data: &str, share: f64) -> Option<String> {
     let (ours, others): (Vec<_>, Vec<_>) = entries
         .filter(|entry| !entry.is_empty())
         .partition(|entry| entry.starts_with("ot="));
-    #[expect(
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss,
-        reason = "1 to 2^56"
-    )]
-    let kept = (share / span_weight(data) * ALL).clamp(1.0, ALL) as u64;
-    let digits = format!("{:014x}", (1 << 56) - kept);
-    let threshold = format!("ot=th:{:0<1}", digits.trim_end_matches('0'));
+    let threshold = sampling_threshold(share / span_weight(data));
     let parts = ours
         .iter()
         .flat_map(|entry| entry["ot=".len()..].split(';'));

@@ -110,7 +110,7 @@ fn spans(traces: u32) -> EventBatch {
         row.json(
             Column::Context,
             r#"{"resource":{"token":"secret","zone":"a"}}"#,
-        )
+        );
     });
     for number in 0..2 * traces {
         builder.row(Some(shared), |row| {

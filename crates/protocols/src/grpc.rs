@@ -17,6 +17,7 @@ mod policies;
 mod publish;
 mod query;
 pub mod raw;
+mod source_maps;
 mod subscribe;
 
 use tonic::service::Routes;
@@ -29,6 +30,7 @@ use watershed_client::services::lake_service_server::LakeServiceServer;
 use watershed_client::services::object_service_server::ObjectServiceServer;
 use watershed_client::services::policy_service_server::PolicyServiceServer;
 use watershed_client::services::query_service_server::QueryServiceServer;
+use watershed_client::services::source_map_service_server::SourceMapServiceServer;
 use watershed_schema::limits::MESSAGE_BYTES_MAX;
 use watershed_service::Service;
 
@@ -56,5 +58,8 @@ pub(crate) fn routes(service: &Service) -> anyhow::Result<Routes> {
         .add_service(LakeServiceServer::new(api()))
         .add_service(ObjectServiceServer::new(api()))
         .add_service(PolicyServiceServer::new(api()))
+        .add_service(
+            SourceMapServiceServer::new(api()).max_decoding_message_size(MESSAGE_BYTES_MAX),
+        )
         .add_service(QueryServiceServer::new(api()).max_encoding_message_size(MESSAGE_BYTES_MAX)))
 }

@@ -32,6 +32,7 @@ use watershed_service::Service;
 use watershed_sources::registry::{self, Protocol};
 
 use crate::http::{iceberg, refusal_json};
+use crate::patience::retried;
 use crate::port::Port;
 use crate::{codes, headers};
 use endpoints::Endpoint;
@@ -143,9 +144,13 @@ impl Guard {
         let source = registry::by_path(endpoint.path);
         let protocol = source.map(|(source, _)| source.protocol);
         let takes_key_in_body = matches!(protocol, Some(Protocol::Segment | Protocol::Browser));
-        let mut key = credential::in_headers(&parts.headers).or_else(|| {
-            credential::parameter(parts, "key").find(|_| endpoint.access == Access::Ingest)
-        });
+        let is_sentry = protocol == Some(Protocol::Sentry);
+        let of_dsn = is_sentry.then(|| headers::dsn_key(parts)).flatten();
+        let mut key = (of_dsn.clone().map(Into::into))
+            .or_else(|| credential::in_headers(&parts.headers))
+            .or_else(|| {
+                credential::parameter(parts, "key").find(|_| endpoint.access == Access::Ingest)
+            });
         if let Some((_, source)) = source
             && key.is_none()
             && takes_key_in_body
@@ -161,12 +166,14 @@ impl Guard {
         let peer = parts.extensions.get::<ConnectInfo<SocketAddr>>();
         let credential = Credential {
             key: key.as_deref(),
-            origin: (takes_key_in_body || protocol == Some(Protocol::Otlp))
+            origin: (takes_key_in_body || is_sentry || protocol == Some(Protocol::Otlp))
                 .then(|| origin.unwrap_or_default()),
             client: peer.map(|peer| peer.0.ip().to_canonical()),
             endpoint: endpoint.path,
         };
-        self.service.auth().authenticate(credential).await
+        let caller = retried(is_sentry, || self.service.auth().authenticate(credential)).await?;
+        of_dsn.map_or(Ok(()), |_| caller.require_only_ingest())?;
+        Ok(caller)
     }
 
     fn deny(&self, refusal: Refusal, request: &HeaderMap) -> Response {

@@ -13,6 +13,7 @@ mod openapi;
 mod otlp;
 mod prometheus;
 mod remote_write;
+mod sentry;
 mod sources;
 mod sql;
 mod stream;
@@ -72,6 +73,7 @@ pub(crate) fn routes() -> Router<Context> {
         .merge(jaeger::routes())
         .merge(mcp::routes())
         .merge(prometheus::routes())
+        .merge(sentry::routes())
 }
 
 /// The routes of our own API, in the order of its OpenAPI document.

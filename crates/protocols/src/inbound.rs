@@ -35,7 +35,7 @@ pub(crate) async fn snappy(parts: &Parts, body: Body, bytes_max: usize) -> Resul
     compression::snappy(&body, bytes_max, limits).await
 }
 
-fn limits(parts: &Parts) -> &Arc<BodyLimits> {
+pub(crate) fn limits(parts: &Parts) -> &Arc<BodyLimits> {
     let limits = parts.extensions.get();
     limits.expect("invariant: the listener adds the limits")
 }

@@ -11,6 +11,7 @@ mod headers;
 mod http;
 pub mod inbound;
 mod otlp;
+mod patience;
 mod port;
 pub mod postgres;
 mod sql;

@@ -83,9 +83,10 @@ pub struct ErrorDetails {
     #[schemars(with = "Vec<String>")]
     person_ids: Vec<Value>,
     /// Up to 20 of the newest events, one for each trace, with columns such as `timestamp`,
-    /// `error_stack`, `trace_id`, `session_id`, `http_url` and `browser_name`.
+    /// `error_stack`, `trace_id`, `session_id`, `http_url` and `browser_name`. Where they apply, also
+    /// `raw_stack`, `excerpts`, `missing_maps` and `breadcrumbs` (`docs/source-maps.md`).
     #[schemars(with = "Vec<serde_json::Map<String, Value>>")]
-    occurrences: Vec<Value>,
+    pub occurrences: Vec<Value>,
 }
 
 #[derive(Deserialize)]

@@ -20,6 +20,7 @@ pub mod payload;
 mod placeholders;
 mod positions;
 mod row;
+mod sampling;
 mod selection;
 pub mod topic;
 pub mod wire;
@@ -38,6 +39,7 @@ pub use log::{EntryKind, LogRecord};
 pub use placeholders::Placeholders;
 pub use positions::Positions;
 pub use row::{ColumnSet, Projection, Row, Value, Walk};
+pub use sampling::sampling_threshold;
 pub use selection::Selection;
 pub use writer::{EventWriter, KeyValueWriter};
 

@@ -52,7 +52,12 @@ impl Service {
             "exception in the time range"
         };
         let missing = || Refusal::NotFound(format!("fingerprint: no {events} has {fingerprint}"));
-        self.report(caller, run).await?.ok_or_else(missing)
+        let mut details = self.report(caller, run).await?.ok_or_else(missing)?;
+        Box::pin(
+            self.describe_occurrences(&caller.tenant_for(Access::Query)?, &mut details.occurrences),
+        )
+        .await;
+        Ok(details)
     }
 
     /// The groups that a rule for errors reports.

@@ -16,6 +16,9 @@ pub(crate) struct Failures {
 }
 
 impl Failures {
+    /// For the node's own work.
+    pub(crate) const OWN: Self = Self { shows_causes: true };
+
     pub(crate) fn of(caller: &Caller) -> Self {
         Self {
             shows_causes: caller.is_operator(),

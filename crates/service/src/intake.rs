@@ -1,77 +1,27 @@
 //! The path of an ingest request from its body to the log.
 
+mod format;
+mod job;
+
 use std::net::IpAddr;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use uuid::Uuid;
 use watershed_access::{Access, Caller, Rate, Rates, Refusal};
 use watershed_actors::priority::{ORDINARY_BYTES_MAX, PRIORITY};
-use watershed_actors::{Appended, IngestError, Permit, now_us};
+use watershed_actors::{Appended, IngestError, Ingested, Permit, now_us};
 use watershed_memory::{BRIEF_WAIT, Purpose};
-use watershed_schema::limits::BATCH_BYTES_MAX;
-use watershed_schema::{EventBatch, Placeholders, TenantId};
-use watershed_sources::otlp::{self, Signal};
-use watershed_sources::registry::{Endpoint, Protocol, Source};
-use watershed_sources::{
-    Context, InvalidRequest, Origin, Rejects, Transformed, Warning, Warnings, Written, native,
-};
-use watershed_usage::{Day, Tally};
+use watershed_schema::Placeholders;
+use watershed_sources::{Context, Origin, Rejects, Warning, Warnings, Written};
 
 use crate::enforcement::Policies;
 use crate::reserved::Reserved;
 use crate::{Service, Settings};
-
-/// Memory for the rows and the log entry of a request, as a multiple of its plain size.
-const DECODED_FACTOR: usize = 3;
-/// The same for remote write, where each sample repeats the labels of its series.
-const SAMPLES_FACTOR: usize = 16;
-
-/// The format of a request body.
-#[derive(Clone, Copy)]
-pub enum Format {
-    OtlpProtobuf(Signal),
-    OtlpJson(Signal),
-    Native,
-    Source(&'static Source, &'static Endpoint),
-}
-
-impl Format {
-    /// The `signal` label in metrics.
-    fn label(self) -> &'static str {
-        match self {
-            Self::OtlpProtobuf(signal) | Self::OtlpJson(signal) => signal.as_str(),
-            Self::Native => "native",
-            Self::Source(source, _) => source.name,
-        }
-    }
-
-    /// Counts a refused request in the metrics. The service counts those that it refuses itself.
-    pub fn count_refusal(self, refusal: &Refusal) {
-        metrics::counter!("watershed_requests_refused_total", "signal" => self.label(), "reason" => refusal.as_str()).increment(1);
-    }
-
-    /// The memory for the rows and the log entry of a request of this size.
-    fn decoded_bytes(self, bytes: usize) -> usize {
-        let usual = bytes * DECODED_FACTOR;
-        match self {
-            Self::Source(source, _) if source.protocol == Protocol::RemoteWrite => {
-                (bytes * SAMPLES_FACTOR).min(BATCH_BYTES_MAX).max(usual)
-            }
-            _ => usual,
-        }
-    }
-
-    fn decode(self, body: &[u8], context: &Context) -> Result<Transformed, InvalidRequest> {
-        match self {
-            Self::OtlpProtobuf(signal) => otlp::transform(signal, body, context),
-            Self::OtlpJson(signal) => otlp::transform_json(signal, body, context),
-            Self::Native => native::transform(body, context),
-            Self::Source(_, endpoint) => endpoint.transform(body, context),
-        }
-    }
-}
+pub use format::Format;
+use job::{Job, Stopped, Writer};
 
 /// The settings of ingest that need a restart.
 pub struct IntakeLimits {
@@ -80,22 +30,6 @@ pub struct IntakeLimits {
     /// The setting `limits.request_size`.
     pub request_bytes_max: usize,
     pub placeholders: Placeholders,
-}
-
-/// A tenant that is within its limits.
-struct Writer {
-    tenant: TenantId,
-    policies: Policies,
-    rates: Rates,
-    quota_warning: Option<String>,
-}
-
-/// The result of decoding, besides the batches.
-struct Decoded {
-    rejects: Rejects,
-    warnings: Warnings,
-    written: Written,
-    received: Tally,
 }
 
 /// The result of a request that was served.
@@ -145,6 +79,7 @@ impl Service {
         let visitors = &self.settings().visitors;
         let forwarded = visitors.address_header.as_deref().and_then(&header);
         Origin {
+            name: None,
             user_agent: header("user-agent").map(str::to_owned),
             country: visitors
                 .country_header
@@ -227,57 +162,60 @@ impl Service {
         let settings = self.settings();
         let writer = self.writer(caller, &settings)?;
         writer.policies.prepare(&self.parts.engine).await?;
-        let permit = self.permit(format, body.len()).await?;
         let since = Instant::now();
         let context = Context {
             idempotency_key,
             numbers_ids: self.parts.node.accepts_numbered_ids(),
             has_series: self.parts.node.accepts_series(),
             has_targets: self.parts.node.accepts_targets(),
+            keeps_variables: settings.keeps_variables,
             limits: settings.records,
             origin,
             placeholders: self.parts.intake.placeholders.clone(),
             ..Context::new(writer.tenant.clone(), now_us(), Uuid::now_v7().to_string())
         };
-        let (reserved, of_key) = (Reserved::of(caller), caller.quota());
-        let decode = move || {
-            let decoded = format.decode(&body, &context).map(|mut decoded| {
-                if let Some(redaction) = settings.redactions.for_tenant(&context.tenant) {
-                    decoded = redaction.apply(decoded);
-                }
-                reserved.apply(decoded)
-            });
-            // Charged while decoding, because the events are stored even if the client disconnects.
-            let batches = decoded
-                .iter()
-                .flat_map(|one| one.batch.iter().chain(&one.overflow));
-            let events = batches.map(|batch| batch.len() as u64).sum();
-            for (rates, account) in of_key
-                .into_iter()
-                .chain([(writer.rates.clone(), context.tenant)])
-            {
-                rates.spent(&account, events, body.len());
-            }
-            let decoded = decoded.map_err(|error| Refusal::Invalid(error.to_string()));
-            match decoded.and_then(|decoded| writer.obey(decoded)) {
-                Ok((decoded, batches)) => (Ok(decoded), batches),
-                Err(refusal) => (Err(refusal), Vec::new()),
+        let mut maps = self.maps_of(&writer.tenant);
+        let job = Arc::new(Job {
+            reserved: Reserved::of(caller),
+            of_key: caller.quota(),
+            format,
+            body,
+            context,
+            settings,
+            writer,
+        });
+        // A request is decoded again after it has waited for source maps, which is seldom.
+        let (appended, error, decoded) = loop {
+            let permit = self.permit(format, job.body.len()).await?;
+            let (job, in_memory) = (Arc::clone(&job), maps.clone());
+            let ingested = self
+                .parts
+                .node
+                .ingest(move || job.run(in_memory.as_ref()), permit)
+                .await;
+            let Ingested {
+                output,
+                appended,
+                error,
+            } = ingested.map_err(|error| match error {
+                IngestError::Stopping => Refusal::unavailable(error),
+                // Senders do not repeat such a request.
+                IngestError::Panicked => Refusal::Internal(error.to_string()),
+            })?;
+            match (output, &mut maps) {
+                (Ok(decoded), _) => break (appended, error, decoded),
+                (Err(Stopped::Refused(refusal)), _) => return Err(refusal),
+                (Err(Stopped::Needs(wanted)), Some(maps)) => Box::pin(maps.load(wanted)).await,
+                (Err(Stopped::Needs(_)), None) => {}
             }
         };
-        let ingested = self.parts.node.ingest(decode, permit).await;
-        let ingested = ingested.map_err(|error| match error {
-            IngestError::Stopping => Refusal::unavailable(error),
-            // Senders do not repeat such a request.
-            IngestError::Panicked => Refusal::Internal(error.to_string()),
-        })?;
-        let (appended, decoded) = (ingested.appended, ingested.output?);
         let events = appended.events + appended.duplicates;
         let dropped: u64 = decoded
             .received
             .iter()
             .map(|(_, counts)| counts.dropped.events)
             .sum();
-        match ingested.error {
+        match error {
             Some(error) if events == 0 => Err(error.into()),
             // 429 would promise that nothing was written.
             Some(error) => Err(Refusal::Unavailable(format!(
@@ -303,29 +241,6 @@ impl Service {
                 Ok(receipt)
             }
         }
-    }
-}
-
-impl Writer {
-    /// Applies the tenant's rules, and returns the batches that are left.
-    fn obey(self, decoded: Transformed) -> Result<(Decoded, Vec<EventBatch>), Refusal> {
-        let (today, mut received, mut batches) = (Day::of(now_us()), Tally::default(), Vec::new());
-        for batch in decoded.batch.into_iter().chain(decoded.overflow) {
-            batches.extend(self.policies.apply(batch, today, &mut received)?);
-        }
-        let (rejects, mut warnings, written) = (decoded.rejects, decoded.warnings, decoded.written);
-        if let Some(text) = self.quota_warning {
-            warnings.add(Warning::NearQuota, 1, || text);
-        }
-        Ok((
-            Decoded {
-                rejects,
-                warnings,
-                written,
-                received,
-            },
-            batches,
-        ))
     }
 }
 

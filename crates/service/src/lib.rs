@@ -32,6 +32,7 @@ mod ruler;
 mod scope;
 mod settings;
 mod sign_in;
+mod source_maps;
 mod sql;
 mod status;
 mod subscriptions;
@@ -58,7 +59,7 @@ pub use hot_tier::ClusterShards;
 pub use intake::{Format, IntakeLimits, Receipt};
 pub use panels::{PanelResult, PanelsRequest};
 pub use scope::to_json_within_limits;
-pub use settings::{Settings, Visitors};
+pub use settings::{Settings, SourceMapLimits, Visitors};
 pub use sql::{Pieces, Prepared, Rows, Statement};
 pub use subscriptions::{LiveQuery, Subscriptions};
 pub use time_range::TimeRange;
@@ -120,6 +121,7 @@ pub struct Service {
     external_url: Arc<str>,
     policies: Arc<enforcement::Cache>,
     quotas: Arc<quota::Quotas>,
+    map_cache: source_maps::Cache,
     usage_sources: usage::Sources,
 }
 
@@ -136,6 +138,7 @@ impl Service {
         let backups = Exporter::new(parts.node.clone(), parts.lake.clone(), parts.drain.clone());
         Self {
             engine: Arc::new(parts.engine.clone()),
+            map_cache: source_maps::Cache::new(parts.lake.clone(), parts.engine.memory().clone()),
             parts: Arc::new(parts),
             backups: Arc::new(backups),
             turns: Arc::default(),

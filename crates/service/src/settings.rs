@@ -1,6 +1,7 @@
 //! The settings of the service that can change while the node runs.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use watershed_access::SignIn;
 use watershed_notify::Notifier;
@@ -17,6 +18,18 @@ pub struct Settings {
     pub notifier: Notifier,
     /// Set if `[oidc]` names a provider.
     pub sign_in: Option<SignIn>,
+    pub source_maps: SourceMapLimits,
+    /// The setting `sentry.local_variables`.
+    pub keeps_variables: bool,
+}
+
+/// The settings `[sourcemaps]`.
+#[derive(Default)]
+pub struct SourceMapLimits {
+    pub tenant_bytes_max: u64,
+    /// `None` keeps them indefinitely.
+    pub retention: Option<Duration>,
+    pub cleanup_interval: Duration,
 }
 
 /// The settings `[visitors]`.

@@ -69,6 +69,8 @@ async fn start(dir: &std::path::Path) -> Service {
         visitors: Default::default(),
         notifier: Notifier::new(BTreeMap::new(), None, ""),
         sign_in: None,
+        source_maps: Default::default(),
+        keeps_variables: false,
     };
     Service::new(
         Parts {

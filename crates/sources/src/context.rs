@@ -28,6 +28,8 @@ pub struct Context {
     pub has_series: bool,
     /// Whether actions get `resource_name`, which makes their target part of their identity.
     pub has_targets: bool,
+    /// Whether the local variables in Sentry's frames are stored.
+    pub keeps_variables: bool,
     /// Limits on single records.
     pub limits: RecordLimits,
     /// The client of the request.
@@ -49,6 +51,7 @@ impl Context {
             numbers_ids: false,
             has_series: true,
             has_targets: true,
+            keeps_variables: false,
             limits: RecordLimits::default(),
             origin: Origin::default(),
             placeholders: PLACEHOLDERS.clone(),

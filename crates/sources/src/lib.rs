@@ -5,6 +5,7 @@
 //! id. Ids are deterministic, so that retries are recognised.
 
 mod application;
+mod attributes;
 mod batches;
 mod browser;
 pub mod cdc;
@@ -26,7 +27,9 @@ pub mod registry;
 pub mod replay;
 mod report;
 mod rows;
+mod secrets;
 pub mod segment;
+pub mod sentry;
 mod series;
 pub mod snippet;
 mod system;

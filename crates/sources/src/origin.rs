@@ -14,6 +14,8 @@ const AGENT_BYTES_MAX: usize = 1024;
 pub struct Origin {
     /// The header `User-Agent`.
     pub user_agent: Option<String>,
+    /// The name of its key.
+    pub name: Option<String>,
     /// The country header of a CDN.
     pub country: Option<String>,
     /// The address of the client.

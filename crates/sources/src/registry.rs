@@ -6,7 +6,7 @@
 use crate::otlp::Signal;
 use crate::{
     Context, InvalidRequest, Transformed, cdc, do_action, do_event, ids, native_json, otlp,
-    prometheus, replay, segment, snippet, tail, web_vitals,
+    prometheus, replay, segment, sentry, snippet, tail, web_vitals,
 };
 use watershed_schema::limits::MESSAGE_BYTES_MAX;
 
@@ -51,19 +51,21 @@ pub enum Protocol {
     Browser,
     /// Prometheus remote write: protobuf in a Snappy block.
     RemoteWrite,
+    /// Sentry's envelopes, from browsers, too. The key is in the DSN.
+    Sentry,
 }
 
 impl Protocol {
     /// Whether requests are JSON records, and the response counts them.
     #[must_use]
     pub fn is_json(self) -> bool {
-        !matches!(self, Self::Otlp | Self::RemoteWrite)
+        !matches!(self, Self::Otlp | Self::RemoteWrite | Self::Sentry)
     }
 
     /// Whether pages of any origin may send.
     #[must_use]
     pub fn is_open_to_browsers(self) -> bool {
-        matches!(self, Self::Segment | Self::Browser)
+        matches!(self, Self::Segment | Self::Browser | Self::Sentry)
     }
 }
 
@@ -104,6 +106,11 @@ pub fn by_name(name: &str) -> Option<&'static Source> {
 /// The endpoint with a path, and whose it is.
 #[must_use]
 pub fn by_path(path: &str) -> Option<(&'static Source, &'static Endpoint)> {
+    let path = if sentry::is_path(path) {
+        sentry::PATH
+    } else {
+        path
+    };
     let endpoints = ALL.iter().flat_map(|source| {
         source
             .endpoints
@@ -242,6 +249,17 @@ pub const ALL: &[Source] = &[
         )],
         example: include_str!("../payloads/snippet.json"),
         protocol: Protocol::Browser,
+    },
+    Source {
+        name: sentry::SOURCE,
+        about: "Errors, messages, logs and spans of Sentry's SDKs",
+        endpoints: &[Endpoint::new(
+            sentry::PATH,
+            sentry::REQUEST_BYTES_MAX,
+            sentry::transform,
+        )],
+        example: include_str!("../payloads/sentry.txt"),
+        protocol: Protocol::Sentry,
     },
 ];
 

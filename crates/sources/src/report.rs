@@ -87,6 +87,8 @@ pub enum Warning {
     SplitSpan,
     /// The tenant has used most of a daily quota.
     NearQuota,
+    /// An item of one of Sentry's envelopes is of a kind that is not stored.
+    UnstoredItem,
 }
 
 impl Warning {
@@ -104,6 +106,7 @@ impl Warning {
             Self::PlaceholderId => "placeholder_id",
             Self::SplitSpan => "split_span",
             Self::NearQuota => "near_quota",
+            Self::UnstoredItem => "unstored_item",
         }
     }
 
@@ -126,6 +129,7 @@ impl Warning {
                 "placeholder ids were stored as sent but identify no person, see persons.placeholders"
             }
             Self::NearQuota => "daily quota is nearly used, after which events are refused",
+            Self::UnstoredItem => "items are of kinds that are not stored",
             Self::SplitSpan => {
                 "streamed tail events were stored without a span, send the start and the end of a span in one request of at most 65536 spans"
             }

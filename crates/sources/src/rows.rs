@@ -113,7 +113,11 @@ impl<'c> Rows<'c> {
 
     /// Warns of an earlier record.
     pub(crate) fn warn_of(&mut self, kind: Warning, record: u64) {
-        self.warnings.add(kind, 1, || format!("record {record}"));
+        self.warn_with(kind, || format!("record {record}"));
+    }
+
+    pub(crate) fn warn_with(&mut self, kind: Warning, example: impl FnOnce() -> String) {
+        self.warnings.add(kind, 1, example);
     }
 
     /// The position of the current record.
@@ -282,6 +286,19 @@ impl Row<'_, '_> {
     pub(crate) fn position(&mut self, own_time: Option<i64>) -> GeneratedId {
         self.times.are_relied_on |= own_time.is_some();
         self.digest.id(self.ordinal, own_time.is_some())
+    }
+
+    /// Writes the level of a log line and its number, if the name is that of one.
+    pub(crate) fn level(&mut self, name: &str) {
+        let level = normalize::log_level(0, name);
+        let mut numbers = crate::LEVELS.iter().zip((1..).step_by(4));
+        self.text(Column::LogLevel, level);
+        self.int(
+            Column::LogLevelNum,
+            numbers
+                .find(|(names, _)| Some(names[0]) == level)
+                .map(|(_, number)| number),
+        );
     }
 
     pub(crate) fn name(&mut self, name: &str) {

@@ -14,7 +14,6 @@ mod logpush;
 mod outcome;
 mod request;
 mod script;
-mod secrets;
 mod span;
 mod stream;
 

@@ -16,7 +16,7 @@ import { promisify } from "node:util";
 export const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
 export const TARGET = resolve(process.env.CARGO_TARGET_DIR ?? join(ROOT, "target"));
 export const DEADLINE_MS = Number(process.env.CONSOLE_DEADLINE_MS ?? 90_000);
-const BINARY = resolve(process.env.TEST_BINARY ?? join(TARGET, "debug/watershed"));
+export const BINARY = resolve(process.env.TEST_BINARY ?? join(TARGET, "debug/watershed"));
 
 const scratch = mkdtempSync(join(tmpdir(), "watershed-console-"));
 /** @type {import("node:child_process").ChildProcess[]} */
@@ -65,6 +65,9 @@ export async function startServer(settings = {}, env = {}) {
     output += `${line}\n`;
     if (line.includes("OTLP/HTTP")) break;
   }
+  child.stderr.on("data", (text) => {
+    output += text;
+  });
   child.stderr.resume();
   const http = /(http:\S+)\/console\//.exec(output)?.[1];
   const grpc = /OTLP_ENDPOINT=(\S+)/.exec(output)?.[1];
@@ -96,7 +99,9 @@ export async function startServer(settings = {}, env = {}) {
     http,
     request,
     json,
+    grpc,
     pid: child.pid,
+    log: () => output,
     /** @param {string} sql @returns {Promise<Record<string, any>[]>} */
     sql: (sql) => json("/v1/sql", { sql }),
     /** @param {object[]} events */
@@ -107,8 +112,8 @@ export async function startServer(settings = {}, env = {}) {
     /** @param {...string} words */
     cli: async (...words) =>
       (await promisify(execFile)(BINARY, [...words, "--endpoint", grpc], { env: { WATERSHED_KEY: key } })).stdout,
-    async kill() {
-      child.kill("SIGKILL");
+    async kill(signal = "SIGKILL") {
+      child.kill(signal);
       await exited;
     },
   };
@@ -129,15 +134,15 @@ export async function startCluster(settings = {}) {
   const addresses = await Promise.all(reservations.map(listen));
   await Promise.all(reservations.map((reservation) => once(reservation.close(), "close")));
   const nodes = await Promise.all(
-    addresses.map((address, index) =>
-      startServer({
-        ...shared,
-        cluster_addr: address,
-        advertise_addr: address,
-        join: addresses.join(),
-        zone: `zone-${"abc"[index]}`,
-      }),
-    ),
+    addresses.map(async (address, index) => {
+      const own = { cluster_addr: address, advertise_addr: address, zone: `zone-${"abc"[index]}` };
+      const start = (data_dir = temporaryFolder()) =>
+        startServer({ ...shared, ...own, data_dir, join: addresses.join() }).then((node) => ({
+          ...node,
+          startAgain: () => start(data_dir),
+        }));
+      return start();
+    }),
   );
   await eventually(async () => {
     const { replicas, next_step } = await nodes[0].json("/v1/cluster");

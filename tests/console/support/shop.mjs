@@ -65,10 +65,13 @@ export async function startShop(server) {
 /**
  * The support desk. Its services export in batches, so the last spans arrive up to five seconds after `drive` has ended.
  * @param {{ http: string }} server @param {Record<string, string>} settings further variables of the services
+ * @param {(folder: string) => void} edit changes the copy before it is built
  */
-export async function startDesk(server, settings = {}) {
+export async function startDesk(server, settings = {}, edit = () => {}) {
   const { cwd, PATH } = copy("shop/desk");
-  const env = { PATH: `${join(TARGET, "foreign/valkey/bin")}:${PATH}`, TELEMETRY_URL: server.http, ...settings };
+  edit(cwd);
+  const env = { TELEMETRY_URL: server.http, ...settings };
+  env.PATH = [settings.PATH, join(TARGET, "foreign/valkey/bin"), PATH].filter(Boolean).join(":");
   await run("npm", ["run", "build", "--no-update-notifier", "--logs-max=0"], { cwd, env });
   const { match, stop } = await start("bash", ["run.sh"], /^DESK_URL=(.+)/, { cwd, env });
   return { drive: () => run(process.execPath, ["drive.mjs"], { cwd, env: { ...env, DESK_URL: match[1] } }), stop };

@@ -119,6 +119,11 @@ export async function tour(page, server, stop) {
   await press(page, "Rules");
   await press(page, "Edit");
   await stop("rule");
+  await press(page, "Usage");
+  await stop("usage");
+  await press(page, "Policy");
+  await press(page, "Add a rule");
+  await stop("policy");
   await press(page, "Keys");
   await press(page, "Create key");
   await stop("keys");

@@ -209,6 +209,10 @@ fn of_reports() -> Vec<Request> {
         )),
         Request::Get(format!("/v1/web-vitals?{range}&by=http_route")),
         Request::Get(format!("/v1/persons?{range}")),
+        Request::Get("/v1/usage?from=2025-03-01&to=2025-03-04".to_owned()),
+        Request::Get("/v1/usage/largest".to_owned()),
+        Request::Get("/v1/policies".to_owned()),
+        Request::Sql("SELECT event_type, service_name, sum(received_events), sum(stored_events) FROM usage(1831) GROUP BY 1, 2".to_owned()),
         Request::Get("/v1/persons?who=u".to_owned()),
         Request::Post(
             "/v1/search/sessions",

@@ -17,7 +17,8 @@ pub(crate) struct Unpacked {
 enum Source {
     /// A suite and its packages.
     Debian(&'static str, &'static [&'static str]),
-    CondaForge(&'static str),
+    /// A package, and whether it needs its dependencies.
+    CondaForge(&'static str, bool),
 }
 
 pub(crate) const NGINX: Unpacked = Unpacked {
@@ -43,18 +44,24 @@ pub(crate) const PROMETHEUS: Unpacked = Unpacked {
 /// For the build of Jaeger UI that it serves.
 pub(crate) const JAEGER: Unpacked = Unpacked {
     name: "jaeger",
-    source: Source::CondaForge("jaeger-query=1.31.0"),
+    source: Source::CondaForge("jaeger-query=1.31.0", false),
     program: "bin/jaeger-query",
 };
 /// The queue of the shop's support desk.
 pub(crate) const VALKEY: Unpacked = Unpacked {
     name: "valkey",
-    source: Source::CondaForge("valkey-server=9.1.0"),
+    source: Source::CondaForge("valkey-server=9.1.0", false),
     program: "bin/valkey-server",
+};
+/// Sentry's bundler plugin needs a newer Node.js than Debian 12 has.
+pub(crate) const NODE_22: Unpacked = Unpacked {
+    name: "node-22",
+    source: Source::CondaForge("nodejs=22", true),
+    program: "bin/node",
 };
 pub(crate) const SEAWEEDFS: Unpacked = Unpacked {
     name: "seaweedfs",
-    source: Source::CondaForge("seaweedfs=4.18"),
+    source: Source::CondaForge("seaweedfs=4.18", false),
     program: "bin/weed",
 };
 
@@ -67,7 +74,7 @@ impl Unpacked {
     pub(crate) fn lack(&self, root: &Path) -> Option<String> {
         let source = match self.source {
             Source::Debian(..) => "Debian: it needs apt with the sources of Debian 12",
-            Source::CondaForge(_) => "conda-forge: put micromamba on the PATH",
+            Source::CondaForge(..) => "conda-forge: put micromamba on the PATH",
         };
         let is_installed = self.folder(root).join(self.program).exists();
         (!is_installed).then(|| format!("{} comes from {source}", self.name))
@@ -88,8 +95,9 @@ impl Unpacked {
                     .arg(suite)
                     .args(packages))
             }
-            Source::CondaForge(package) => run(conda("micromamba")
-                .args(["create", "--quiet", "--yes", "--no-deps", package])
+            Source::CondaForge(package, has_dependencies) => run(conda("micromamba")
+                .args(["create", "--quiet", "--yes", package])
+                .args((!has_dependencies).then_some("--no-deps"))
                 .args(["--override-channels", "--channel=conda-forge", "--prefix"])
                 .arg(folder)),
         }

@@ -117,7 +117,8 @@ pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
     add(unpacked::ALERTMANAGER.name, reason, NEED_ALERTMANAGER);
     let long = [
         (unpacked::NGINX, "test(=console::long::proxy)"),
-        (unpacked::VALKEY, "test(=console::long::desk)"),
+        (unpacked::VALKEY, "test(/^console::long::desk/)"),
+        (unpacked::NODE_22, "test(=console::long::desk_sentry)"),
         (
             unpacked::JAEGER,
             "test(=reading::jaeger::long::ui_shows_search_trace_and_dependencies)",

@@ -1,6 +1,6 @@
 //! Stack traces of JavaScript and Java, which have one call on each line.
 
-use super::{Frame, Stack, before, is_in, kind, without_position};
+use super::{CODE_PREFIX, Frame, Stack, before, is_in, kind, without_mark, without_position};
 
 const JAVA_LIBRARIES: &[&str] = &[
     "java.",
@@ -47,6 +47,11 @@ pub(super) fn read(text: &str, frame: fn(&str) -> Option<Frame<'_>>) -> Stack<'_
             (stack.kind, stack.is_cause) = (kind(cause), true);
         } else if line.trim_start().starts_with("[cause]") {
             break;
+        } else if let Some((code, frame)) =
+            line.strip_prefix(CODE_PREFIX).zip(stack.frames.last_mut())
+        {
+            // Minifiers inline callers, so with its code one frame says more than three.
+            (frame.code, stack.ends_at_handler) = (code, true);
         } else if line.starts_with("\t\t") {
             // The frames of a suppressed exception.
         } else if let Some(shared) = line.strip_prefix("\t... ") {
@@ -62,6 +67,7 @@ pub(super) fn read(text: &str, frame: fn(&str) -> Option<Frame<'_>>) -> Stack<'_
 
 /// A [`plain_frame`] that has the same name in all browsers.
 pub(super) fn frame(line: &str) -> Option<Frame<'_>> {
+    let (line, is_own) = without_mark(line);
     // Safari names the top level of a script, and may print a function without a name as its URL.
     let mut frame = match line.split_once('@') {
         Some(("global code" | "module code" | "eval code", place)) => script_frame("", place)?,
@@ -75,7 +81,7 @@ pub(super) fn frame(line: &str) -> Option<Frame<'_>> {
         frame.function = name.to_owned().into();
     }
     frame.is_library |= !frame.is_script && is_in(MORE_JAVA_LIBRARIES, &frame.function);
-    Some(frame)
+    Some(Frame { is_own, ..frame })
 }
 
 /// `at name (place)` and `at place` of V8, `name@place` of Firefox and Safari, `at name(place)` of Java.

@@ -1,6 +1,6 @@
 //! Tracebacks of Python.
 
-use super::{Frame, Stack, kind};
+use super::{Frame, Stack, kind, without_mark};
 
 /// Of chained tracebacks, the last is that of the reported exception.
 pub(super) fn read(text: &str) -> Stack<'_> {
@@ -24,11 +24,12 @@ pub(super) fn read(text: &str) -> Stack<'_> {
 }
 
 pub(super) fn frame(line: &str) -> Option<Frame<'_>> {
-    let line = line.trim_start_matches([' ', '|']);
+    let (line, is_own) = without_mark(line.trim_start_matches([' ', '|']));
     let (path, rest) = line.strip_prefix("File \"")?.split_once("\", line ")?;
     Some(Frame {
         function: rest.split_once(", in ").map_or("", |(_, name)| name).into(),
         path,
+        is_own,
         ..Frame::default()
     })
 }

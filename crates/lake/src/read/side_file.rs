@@ -1,25 +1,32 @@
-//! Reads and replaces small [side files](crate::format::side_files). No orphan rule matches their names.
+//! Reads and changes [side files](crate::format::side_files). No orphan rule matches their names.
 
+use std::collections::BTreeSet;
 use std::time::SystemTime;
 
 use bytes::Bytes;
-use object_store::ObjectStoreExt as _;
+use futures::TryStreamExt as _;
+use object_store::{ObjectMeta, ObjectStoreExt as _};
 
 use crate::format::side_files::{is_inside_data, path};
 use crate::storage::failed;
 use crate::{LakeError, Pinned};
 
-/// Far more than the limits of keys, stored objects and usage allow.
+/// Far more than the limits of keys, stored objects, usage and source maps allow.
 const BYTES_MAX: u64 = 256 << 20;
 
 impl Pinned {
-    pub(crate) fn side_file_path(&self, name: &str) -> String {
+    /// The location of a file beside this table.
+    #[must_use]
+    pub fn side_file_path(&self, name: &str) -> String {
         let table = self.table.metadata();
         path(table, name, is_inside_data(table))
     }
 
     /// Returns the content of a file beside this table, and the time at which it was written.
-    pub(crate) async fn read_side_file(
+    ///
+    /// # Errors
+    /// When the storage fails or the file is too large.
+    pub async fn read_side_file(
         &self,
         name: &str,
     ) -> Result<Option<(Bytes, SystemTime)>, LakeError> {
@@ -39,12 +46,47 @@ impl Pinned {
         Ok(Some((content, written.into())))
     }
 
+    /// The names of the files in a folder of such files.
+    ///
+    /// # Errors
+    /// When the storage fails.
+    pub async fn side_files(&self, folder: &str) -> Result<BTreeSet<String>, LakeError> {
+        let example = self.side_file_path(&format!("{folder}/"));
+        let (folder, ending) = example.rsplit_once('/').unwrap_or_default();
+        let place = self.place(folder)?;
+        let name = |file: ObjectMeta| {
+            file.location
+                .filename()
+                .unwrap_or_default()
+                .trim_end_matches(ending)
+                .to_owned()
+        };
+        let names = place
+            .store
+            .list(Some(&place.key))
+            .map_ok(name)
+            .try_collect()
+            .await;
+        Ok(names.map_err(|error| failed(folder, error))?)
+    }
+
+    /// Deletes such a file.
+    ///
+    /// # Errors
+    /// When the storage fails.
+    pub async fn delete_side_file(&self, name: &str) -> Result<(), LakeError> {
+        Ok(self
+            .table
+            .file_io()
+            .delete(self.side_file_path(name))
+            .await?)
+    }
+
     /// Replaces such a file atomically.
-    pub(crate) async fn write_side_file(
-        &self,
-        name: &str,
-        content: Bytes,
-    ) -> Result<(), LakeError> {
+    ///
+    /// # Errors
+    /// When the storage fails.
+    pub async fn write_side_file(&self, name: &str, content: Bytes) -> Result<(), LakeError> {
         let file = self.table.file_io().new_output(self.side_file_path(name))?;
         Ok(file.write(content).await?)
     }

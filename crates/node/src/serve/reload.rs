@@ -12,7 +12,7 @@ use crate::config::{Config, ConfigError};
 use crate::telemetry;
 
 /// The settings that can change, or the sections all of whose settings can.
-const RELOADED: [&str; 11] = [
+const RELOADED: [&str; 13] = [
     "alerts",
     "limits.attribute_size",
     "limits.attributes_per_record",
@@ -23,6 +23,8 @@ const RELOADED: [&str; 11] = [
     "log",
     "oidc",
     "redaction",
+    "sentry",
+    "sourcemaps",
     "visitors",
 ];
 /// The exceptions among them.
@@ -46,6 +48,8 @@ pub(super) fn settings(
         visitors: config.visitors.load()?,
         notifier: alerts.notifier(own_url)?,
         sign_in: config.oidc.sign_in()?,
+        source_maps: config.sourcemaps.limits()?,
+        keeps_variables: config.sentry.local_variables,
     })
 }
 

@@ -131,6 +131,12 @@ const TABLE: &[Endpoint] = &[
     get("/jaeger/api/v3/trace-summaries", Query),
     get("/jaeger/api/v3/traces", Query),
     get("/jaeger/api/v3/traces/{id}", Query),
+    get("/api/0/organizations/{organization}/chunk-upload/", Edit),
+    post("/api/0/organizations/{organization}/chunk-upload/", Edit).audited("source_maps.uploaded"),
+    post("/api/0/organizations/{organization}/artifactbundle/assemble/", Edit),
+    post("/api/0/organizations/{organization}/releases/", Edit),
+    get("/api/0/organizations/{organization}/releases/{version}/", Edit),
+    Endpoint { method: "PUT", ..get("/api/0/organizations/{organization}/releases/{version}/", Edit) },
     post("/mcp", Query),
     get("/v1/status", Query),
     get("/v1/cluster", ClusterAdmin),
@@ -187,6 +193,9 @@ const TABLE: &[Endpoint] = &[
     rpc("/watershed.v1.PolicyService/DeletePolicy", Admin).audited("policy.deleted"),
     rpc("/watershed.v1.PolicyService/GetUsage", Query),
     rpc("/watershed.v1.PolicyService/GetLargest", Query),
+    rpc("/watershed.v1.SourceMapService/UploadSourceMaps", Edit).audited("source_maps.uploaded"),
+    rpc("/watershed.v1.SourceMapService/ListSourceMaps", Query),
+    rpc("/watershed.v1.SourceMapService/DeleteSourceMaps", Edit).audited("source_maps.deleted"),
     rpc("/watershed.v1.LakeService/DeleteMatching", Admin).audited("rows.deleted"),
     rpc("/watershed.v1.LakeService/CountMatching", Admin),
     rpc("/watershed.v1.LakeService/DeleteRows", Admin).audited("rows.deleted"),
@@ -285,7 +294,7 @@ pub(super) fn find(port: Port, path: &str) -> &'static [Endpoint] {
         all().for_each(|endpoint| by_path.entry(endpoint.path).or_default().push(endpoint));
         by_path
     });
-    let by_pattern = || BY_PATH.get(TABLE.iter().find(|entry| matches(entry.path, path))?.path);
+    let by_pattern = || BY_PATH.get(all().find(|entry| matches(entry.path, path))?.path);
     BY_PATH
         .get(path)
         .or_else(by_pattern)

@@ -21,9 +21,12 @@ use super::address::Address;
 use super::openapi::{self, Draft, Part, Route};
 use super::typed::Typed;
 use super::{Authenticated, Context, answer, remote_write};
+use crate::patience::retried;
 use crate::{headers, inbound};
 
 const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
+/// The length of Sentry's own keys. Ours are longer.
+const KEY_BYTES_MIN: usize = 32;
 
 /// The outcome of a request.
 #[derive(Serialize, JsonSchema)]
@@ -189,10 +192,20 @@ pub(super) async fn ingest_body(
         .inspect_err(count)?;
     let peer = parts.extensions.get::<ConnectInfo<SocketAddr>>();
     let header = |name: &str| parts.headers.get(name)?.to_str().ok();
-    let origin = service.origin(peer.map(|peer| peer.0.ip()), header);
-    service
-        .ingest_from(origin, caller, format, plain, key)
-        .await
+    let mut origin = service.origin(peer.map(|peer| peer.0.ip()), header);
+    let is_sentry =
+        matches!(format, Format::Source(source, _) if source.protocol == Protocol::Sentry);
+    if is_sentry {
+        // A node without keys takes the text of the DSN for a name, unless it looks like a key.
+        let text =
+            headers::dsn_key(&parts).filter(|text| !caller.has_key() && text.len() < KEY_BYTES_MIN);
+        origin.name = text
+            .or_else(|| caller.key_name().map(str::to_owned))
+            .filter(|name| !name.is_empty());
+    }
+    let attempt =
+        || service.ingest_from(origin.clone(), caller, format, plain.clone(), key.clone());
+    retried(is_sentry, attempt).await
 }
 
 fn to_json(protocol: Protocol, receipt: &Receipt) -> IngestReceipt<'_> {

@@ -23,6 +23,7 @@ pub(crate) enum Compression {
     Gzip,
     Deflate,
     Zstd,
+    Brotli,
 }
 
 impl Compression {
@@ -34,6 +35,7 @@ impl Compression {
             "gzip" | "x-gzip" => Ok(Self::Gzip),
             "deflate" => Ok(Self::Deflate),
             "zstd" => Ok(Self::Zstd),
+            "br" if name == "content-encoding" => Ok(Self::Brotli),
             _ => Err(Refusal::Invalid(format!(
                 "header {name}: `{text:.64}` is not one of gzip, zstd, identity, deflate"
             ))),
@@ -46,6 +48,7 @@ impl Compression {
             Self::Gzip => "gzip",
             Self::Deflate => "deflate",
             Self::Zstd => "zstd",
+            Self::Brotli => "br",
         }
     }
 
@@ -67,9 +70,14 @@ impl Compression {
             Self::Gzip => Box::new(MultiGzDecoder::new(&*body)),
             Self::Deflate => Box::new(ZlibDecoder::new(&*body)),
             Self::Zstd => Box::new(zstd::Decoder::with_buffer(&*body).map_err(invalid)?),
+            // The header 0x11 asks for a window of up to 1 GiB, which RFC 7932 does not allow.
+            Self::Brotli if body.first().is_some_and(|header| header & 0x7f == 0x11) => {
+                return Err(invalid(std::io::Error::other("its window is too large")));
+            }
+            Self::Brotli => Box::new(brotli::Decompressor::new(&*body, STEP_BYTES_MIN)),
         };
         let mut plain = Buffer::new(&limits.memory, bytes_max + 1);
-        // The window of zstd can be as large as its output.
+        // The window of zstd or Brotli can be as large as its output.
         let mut window = limits.memory.empty(Purpose::Ingest);
         loop {
             let step = (body.len() * 8).max(plain.data.len());
@@ -77,7 +85,7 @@ impl Compression {
                 .clamp(STEP_BYTES_MIN, STEP_BYTES_MAX)
                 .min(bytes_max + 1 - plain.data.len());
             plain.reserve(step).await?;
-            if self == Self::Zstd {
+            if matches!(self, Self::Zstd | Self::Brotli) {
                 window.grow(step).await?;
             }
             let read = decoder

@@ -230,7 +230,7 @@ impl<'a> Statements<'a> {
     pub(super) fn recent(&self, group: &str) -> String {
         format!(
             "SELECT timestamp, id, event_type, service_name, service_version, error_type, error_message,
-               error_stack, trace_id, span_id, http_path, {}
+               error_stack, data, trace_id, span_id, http_path, {}
              FROM events WHERE {} AND {} ORDER BY timestamp DESC, id DESC LIMIT 20",
             CONTEXT.join(", "),
             self.selected,

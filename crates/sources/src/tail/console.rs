@@ -6,7 +6,6 @@ use serde_json::value::RawValue;
 use watershed_schema::Column;
 
 use crate::json::{self, Loose as _, Object};
-use crate::normalize::{self, LEVELS};
 use crate::rows::Row;
 use crate::trace_context::TraceParent;
 
@@ -42,18 +41,7 @@ pub(super) fn announced(line: &Object<'_>) -> Option<Position> {
 
 /// Writes the level, the message, and the first error among the arguments.
 pub(crate) fn write_line(line: &Object<'_>, row: &mut Row<'_, '_>) {
-    let level = line
-        .text("level")
-        .or_absent()
-        .and_then(|level| normalize::log_level(0, &level));
-    row.text(Column::LogLevel, level);
-    let mut numbers = LEVELS.iter().zip((1..).step_by(4));
-    row.int(
-        Column::LogLevelNum,
-        numbers
-            .find(|(names, _)| Some(names[0]) == level)
-            .map(|(_, number)| number),
-    );
+    row.level(&line.text("level").or_absent().unwrap_or_default());
     row.text(Column::LogMessage, line.raw("message").map(message));
     let errors = line.list("errorInfo").or_absent().unwrap_or_default();
     write_exception(

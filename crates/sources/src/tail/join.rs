@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 use serde_json::value::RawValue;
 use watershed_schema::{Column, EventType};
 
-use super::attributes::Attributes;
 use super::console::Position;
 use super::invocation::Invocation;
 use super::script::Script;
 use super::span::{self, Kind, Span};
 use super::stream::Event;
+use crate::attributes::Attributes;
 use crate::json::{Loose as _, Object};
 use crate::rows::{Row, Rows};
 use crate::trace_context::TraceParent;
@@ -164,7 +164,7 @@ impl<'a> Joined<'a> {
             .into_iter()
             .chain(event.info().raw("info"))
         {
-            attributes.add(list);
+            super::attributes::add(list, &mut attributes);
         }
         self.spans.push(Parts {
             record,
@@ -277,7 +277,7 @@ impl<'a> Parts<'a> {
                 .body
                 .raw("info")
                 .into_iter()
-                .for_each(|list| self.attributes.add(list)),
+                .for_each(|list| super::attributes::add(list, &mut self.attributes)),
             "exception" => {
                 self.exception = event
                     .body

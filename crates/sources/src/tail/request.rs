@@ -7,10 +7,10 @@ use std::borrow::Cow;
 use url::Url;
 use watershed_schema::Column;
 
-use super::secrets;
 use crate::json::{Loose as _, Members, Object, quoted};
 use crate::normalize::UrlParts;
 use crate::rows::Row;
+use crate::secrets;
 
 pub(super) struct Request<'a> {
     request: Object<'a>,

@@ -50,7 +50,7 @@ async fn on_workers(engine: &Engine, sql: &str) -> String {
 
 /// Each case is a statement, a part of its plan, and whether that runs on all nodes.
 async fn compare(cases: &[(&str, &str, bool)]) {
-    let world = visitors().await;
+    let world = Box::pin(visitors()).await;
     let alone = world.engine_with(LIMITS).with_spilling(spill_settings());
     for off in [&[][..], &[Optimization::InMemory]] {
         let engine = cluster(&alone).remove(0).without(off);
@@ -166,7 +166,7 @@ async fn only_safe_windows_and_scans_run_on_all_nodes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn wrong_statements_have_the_errors_of_one_node() {
-    let world = visitors().await;
+    let world = Box::pin(visitors()).await;
     let alone = world.engine_with(LIMITS);
     let engine = cluster(&alone).remove(0);
     for sql in [
@@ -185,7 +185,7 @@ async fn wrong_statements_have_the_errors_of_one_node() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn analytics_resolve_persons_and_report_progress() {
-    let world = visitors().await;
+    let world = Box::pin(visitors()).await;
     let alone = world.engine_with(LIMITS).with_spilling(spill_settings());
     let (shop, now_us, progress) = (tenant("shop"), DAY0_US + 3 * DAY_US, Progress::default());
     for off in [&[][..], &[Optimization::InMemory]] {
@@ -220,7 +220,7 @@ async fn analytics_resolve_persons_and_report_progress() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn small_scans_and_other_builds_stay_local() {
-    let world = visitors().await;
+    let world = Box::pin(visitors()).await;
     let alone = world.engine_with(LIMITS);
     for (rows_min, builds, expected) in [
         (100_000, [1, 1, 1], [0, 0]),
@@ -280,7 +280,7 @@ async fn workers_have_the_memory_limit_of_the_coordinator_and_spill() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cancellation_deadline_and_a_lost_worker_free_all_memory() {
-    let world = visitors().await;
+    let world = Box::pin(visitors()).await;
     let nodes = cluster_with(|settings| {
         world
             .engine_with(LIMITS)

@@ -52,7 +52,7 @@ async fn until_files_are_gone(engine: &Engine) {
 }
 
 async fn expect_same_results(statements: &[&str]) {
-    let world = shop().await;
+    let world = Box::pin(shop()).await;
     let refusing = world.engine_with(TIGHT);
     let spilling = refusing.clone().with_spilling(spill_settings());
     for sql in statements {

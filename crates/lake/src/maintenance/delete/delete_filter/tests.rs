@@ -4,8 +4,6 @@ use std::collections::HashMap;
 
 use iceberg::spec::{DataContentType, DataFileBuilder, DataFileFormat, Datum};
 
-use arrow::array::{Array as _, StringArray};
-
 use super::*;
 use crate::schema::id;
 

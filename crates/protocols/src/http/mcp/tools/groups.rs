@@ -15,7 +15,7 @@ const OCCURRENCES: usize = 3;
 const STACK_BYTES: usize = 6_000;
 
 /// Lists exceptions of spans, logs and browsers, grouped by type and stack trace, the most frequent first.
-/// With a fingerprint, shows that group with its newest stack trace, traces and sessions. The default range is the last hour.
+/// With a fingerprint, shows that group with its newest stack trace, the code around it, traces and sessions. The default range is the last hour.
 #[derive(Deserialize, JsonSchema)]
 pub(super) struct Errors {
     /// A search that the events must match, such as: service:cart
@@ -54,11 +54,24 @@ impl Tool for Errors {
         let search = group["search"].as_str().unwrap_or_default().to_owned();
         report.summary(Line::of(&without(group, &["trend", "bucket_ms", "search"])));
         // The stack traces of a group are alike.
-        for (index, event) in occurrences.into_iter().take(OCCURRENCES).enumerate() {
-            report.summary(match index {
-                0 => Line::of_json(&event.to_string(), STACK_BYTES),
-                _ => Line::of(&without(event, &["error_stack"])),
-            });
+        for (index, mut event) in occurrences.into_iter().take(OCCURRENCES).enumerate() {
+            let [excerpts, missing] = ["excerpts", "missing_maps"].map(|name| event[name].take());
+            let event = without(
+                event,
+                &["excerpts", "missing_maps", "raw_stack", "breadcrumbs"],
+            );
+            if index > 0 {
+                report.summary(Line::of(&without(event, &["error_stack"])));
+                continue;
+            }
+            report.summary(Line::of_json(&event.to_string(), STACK_BYTES));
+            for excerpt in elements(excerpts) {
+                report.summary(Line::of(&excerpt));
+            }
+            if !missing.is_null() {
+                report.summary(Line::of(&serde_json::json!({ "missing_maps": missing })));
+                report.note("The scripts in missing_maps have no source map. A person uploads them with: watershed sourcemaps upload FOLDER --release RELEASE");
+            }
         }
         report.note(format!(
             "After the group come its newest occurrences. For all, call search with {search}"

@@ -4,7 +4,7 @@
 use crate::redact::card::is_checked;
 
 /// The stored value of a header, as JSON.
-pub(super) const REMOVED: &str = "\"[removed]\"";
+pub(crate) const REMOVED: &str = "\"[removed]\"";
 
 /// Parts of the names of headers with credentials.
 const SECRET_PARTS: [&str; 7] = [
@@ -20,13 +20,13 @@ const ADDRESS_HEADERS: [&str; 7] = [
     "x-real-ip",
 ];
 
-pub(super) fn is_secret_header(name: &str) -> bool {
+pub(crate) fn is_secret_header(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     SECRET_PARTS.iter().any(|part| name.contains(part)) || ADDRESS_HEADERS.contains(&&*name)
 }
 
 /// A URL, or a part of one, with `REDACTED` for each word that looks like a key or a card number.
-pub(super) fn url(text: &str) -> String {
+pub(crate) fn url(text: &str) -> String {
     let is_boundary =
         |character: char| !character.is_ascii_alphanumeric() && !"+-_".contains(character);
     let mut kept = String::with_capacity(text.len());

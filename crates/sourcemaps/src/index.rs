@@ -1,0 +1,185 @@
+//! The list of a tenant's maps.
+//!
+//! Maps and their index are files that never change, in [`FOLDER`] beside the lake's table. A stored
+//! object names the current index, so a change is atomic, and every node learns of it at once.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::OnceLock;
+
+use serde::{Deserialize, Serialize};
+
+use crate::Script;
+
+/// The kind of the stored object.
+pub const KIND: &str = "source_maps";
+/// Its name.
+pub const NAME: &str = "index";
+/// The folder of the files of all tenants. Their names are random.
+pub const FOLDER: &str = "_sourcemaps";
+const BUNDLES_MAX: usize = 200;
+
+/// The value of the stored object, as JSON.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Pointer {
+    /// The name of the file with the [`Index`].
+    pub index: String,
+}
+
+/// A stored map.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Entry {
+    /// The path of its script, such as `assets/index.js`.
+    pub script: String,
+    /// Empty for any.
+    pub release: String,
+    /// Empty for any.
+    pub service: String,
+    /// Empty if it has none.
+    pub debug_id: String,
+    /// The name of its file.
+    pub file: String,
+    /// A hash of its content. Entries with the same one share a file.
+    pub hash: String,
+    pub bytes: u64,
+    pub uploaded_ms: i64,
+}
+
+/// The stored form is JSON.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Index {
+    /// Oldest first.
+    maps: Vec<Entry>,
+    /// The checksums of the last bundles, for which their senders ask.
+    bundles: VecDeque<String>,
+    /// The places in `maps` by debug id and by the last part of `script`.
+    #[serde(skip)]
+    places: OnceLock<BTreeMap<String, Vec<usize>>>,
+}
+
+fn last_part(path: &str) -> &str {
+    path.rsplit(['/', '\\']).next().unwrap_or(path)
+}
+
+impl Index {
+    /// All maps, oldest first.
+    #[must_use]
+    pub fn maps(&self) -> &[Entry] {
+        &self.maps
+    }
+
+    /// The size of each file, by its name.
+    #[must_use]
+    pub fn files(&self) -> BTreeMap<&str, u64> {
+        self.maps
+            .iter()
+            .map(|entry| (entry.file.as_str(), entry.bytes))
+            .collect()
+    }
+
+    /// Whether the maps of a bundle are stored.
+    #[must_use]
+    pub fn has_bundle(&self, checksum: &str) -> bool {
+        self.bundles.iter().any(|known| known == checksum)
+    }
+
+    /// Adds maps, in place of those for the same script, release, service and debug id.
+    pub fn add(&mut self, entries: &[Entry], bundle: Option<&str>) {
+        let key = |entry: &Entry| {
+            [
+                &entry.script,
+                &entry.release,
+                &entry.service,
+                &entry.debug_id,
+            ]
+            .map(String::clone)
+        };
+        let new = BTreeMap::from_iter(entries.iter().map(|entry| (key(entry), entry)));
+        self.maps.retain(|entry| !new.contains_key(&key(entry)));
+        self.maps.extend(new.into_values().cloned());
+        self.bundles.extend(bundle.map(str::to_owned));
+        self.bundles
+            .drain(..self.bundles.len().saturating_sub(BUNDLES_MAX));
+        self.places.take();
+    }
+
+    /// Removes maps, and returns their number.
+    pub fn remove(&mut self, is_removed: impl Fn(&Entry) -> bool) -> usize {
+        let removed = self.maps.extract_if(.., |entry| is_removed(entry)).count();
+        if removed > 0 {
+            self.bundles.clear();
+            self.places.take();
+        }
+        removed
+    }
+
+    /// Removes the maps that were uploaded before a time. Each service's latest release stays, because it may still run.
+    pub fn expire(&mut self, before_ms: i64) -> usize {
+        let latest = BTreeMap::from_iter(self.maps.iter().map(|entry| {
+            (
+                entry.service.clone(),
+                (entry.release.clone(), entry.uploaded_ms),
+            )
+        }));
+        self.remove(|entry| {
+            let (release, uploaded_ms) = &latest[&entry.service];
+            // Without a release, one build's uploads are told from the next by their times.
+            let is_latest = entry.release == *release
+                && (!release.is_empty() || uploaded_ms - entry.uploaded_ms < 3_600_000);
+            entry.uploaded_ms < before_ms && !is_latest
+        })
+    }
+
+    /// The map with the script's debug id. Otherwise the most specific and newest of its release,
+    /// service and path, unless that has another debug id.
+    #[must_use]
+    pub fn find(&self, script: Script<'_>) -> Option<&Entry> {
+        let places = self.places.get_or_init(|| {
+            let mut places = BTreeMap::<_, Vec<_>>::new();
+            for (at, entry) in self.maps.iter().enumerate() {
+                for key in [last_part(&entry.script), &entry.debug_id]
+                    .into_iter()
+                    .filter(|key| !key.is_empty())
+                {
+                    places.entry(key.to_owned()).or_default().push(at);
+                }
+            }
+            places
+        });
+        let under = |key: &str| {
+            places
+                .get(key)
+                .into_iter()
+                .flatten()
+                .map(|at| &self.maps[*at])
+        };
+        let id = script.debug_id.map(str::to_ascii_lowercase);
+        let by_id = id
+            .as_ref()
+            .and_then(|id| under(id).rfind(|entry| entry.debug_id == *id));
+        let path = script.path.split(['?', '#']).next().unwrap_or_default();
+        let ends_with = |long: &str, short: &str| {
+            long.strip_suffix(short)
+                .is_some_and(|start| start.is_empty() || start.ends_with(['/', '\\']))
+        };
+        let fits = |entry: &&Entry| {
+            (id.is_none() || entry.debug_id.is_empty())
+                && [
+                    (&entry.release, script.release),
+                    (&entry.service, script.service),
+                ]
+                .iter()
+                .all(|(own, wanted)| own.is_empty() || own == wanted)
+                && (ends_with(path, &entry.script) || ends_with(&entry.script, path))
+        };
+        let rank = |entry: &&Entry| {
+            (
+                !entry.release.is_empty(),
+                !entry.service.is_empty(),
+                entry.script.len().min(path.len()),
+            )
+        };
+        by_id.or_else(|| under(last_part(path)).filter(fits).max_by_key(rank))
+    }
+}

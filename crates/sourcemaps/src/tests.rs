@@ -1,0 +1,276 @@
+//! Names of functions, the choice of a map, stack traces, and damaged input.
+
+use std::io::{Cursor, Write as _};
+
+use proptest::prelude::*;
+use proptest::test_runner::{Config, RngSeed};
+use serde_json::json;
+use sourcemap::SourceMapBuilder;
+use watershed_grouping::{culprit, fingerprint};
+
+use crate::functions::Lines;
+use crate::*;
+
+#[test]
+fn lines_have_the_innermost_named_function() {
+    let text = "const top = items.map((one) => one.x);        //
+export default async function load(id) {            //load
+  if (id) {                                         //load
+    return rows.map((row) => {                      //load
+      throw row;                                    //load
+
+    });                                             //load
+  }                                                 //load
+  const price = (item: Item): number => item.cents; //price
+  describe('x', () => {                             //load
+class Cart {                                        //
+  private async total(items: Item[]): Promise<number> {//total
+    for (const item of items) {                     //total
+  onDrop = async (event) => {                       //onDrop
+export const Page = ({                              //Page
+  title,                                            //Page
+}: Props) => {                                      //Page
+  return <a onClick={() => alert(title.x)} />;      //Page
+each(items, function add(item) {                    //add
+  each(item.parts, function (part) {                //add
+  });                                               //add
+});                                                 //
+module.exports.run = function () {                  //run
+const routes = {                                    //
+  fetch: (request) => request.url,                  //fetch";
+    let (lines, names): (Vec<_>, Vec<_>) = text
+        .lines()
+        .map(|line| line.split_once("//").unwrap_or(("", "load")))
+        .unzip();
+    let code = lines.join("\r\n");
+    let found = Lines::of(&code);
+    assert_eq!(
+        Vec::from_iter(
+            (0..)
+                .take(names.len())
+                .map(|line| found.function(&code, line))
+        ),
+        names
+    );
+}
+
+const CODE: &str =
+    "function Ticket() {\n  alert(ticket.report.rows);\n  alert(ticket.owner.name);\n}";
+
+/// Each `shift` is another bundle of the same code.
+fn map(shift: u32) -> Vec<u8> {
+    let mut builder = SourceMapBuilder::new(None);
+    let sources = [
+        "webpack://shop/./src/ticket.js",
+        "../../node_modules/react/index.js",
+        "../sdk/queue.js",
+    ]
+    .map(|name| builder.add_source(name));
+    builder.set_source_contents(sources[0], Some(CODE));
+    builder.add_to_ignore_list(sources[2]);
+    for (column, source, line) in [(0, 2, 0), (600, 0, 1), (700, 0, 2), (800, 1, 40)] {
+        builder.add_raw(
+            0,
+            column + shift,
+            line,
+            2,
+            Some(sources[source]),
+            None,
+            false,
+        );
+    }
+    let mut json = Vec::new();
+    builder.into_sourcemap().to_writer(&mut json).unwrap();
+    json
+}
+
+fn mapped(stack: &str, shift: u32) -> Resolved {
+    let map = Map::decode(&map(shift)).unwrap();
+    resolve(stack, true, |path| path.contains("app").then_some(&map))
+}
+
+#[test]
+fn one_bug_is_one_group_in_all_bundles_and_browsers() {
+    let chromium = "TypeError: x at 1:2\n    at q (https://a.test/app.js:1:5)\n    at y0 (https://a.test/app.js:1:605)\n    at async https://a.test/app.js:1:805\n    at https://a.test/other.js:1:900\n    at z (https://a.test/app.js:2:1)";
+    let resolved = mapped(chromium, 0);
+    assert_eq!(
+        resolved.stack.as_deref().unwrap(),
+        "TypeError: x at 1:2\n    at q (sdk/queue.js:1:3) [library]\n    at Ticket (src/ticket.js:2:3)\n      | alert(ticket.report.rows);\n    at node_modules/react/index.js:41:3\n    at https://a.test/other.js:1:900\n    at z (https://a.test/app.js:2:1)"
+    );
+    assert_eq!(
+        Vec::from_iter(&resolved.missing),
+        ["https://a.test/other.js"]
+    );
+    assert_eq!(
+        json!(resolved.excerpts),
+        json!([{ "function": "Ticket", "file": "src/ticket.js", "line": 2, "first_line": 1, "lines": Vec::from_iter(CODE.lines()) }])
+    );
+    assert_eq!(
+        culprit(resolved.stack.as_ref().unwrap()).unwrap(),
+        "Ticket (ticket.js)"
+    );
+
+    let group = |stack: &str, shift, message| {
+        fingerprint("TypeError", message, &mapped(stack, shift).stack.unwrap())
+    };
+    let firefox = "Gp/<@https://a.test/app-2.js:1:1605\n@https://a.test/app-2.js:1:1805";
+    assert_eq!(
+        group(chromium, 0, "x"),
+        group(firefox, 1_000, "ticket.report is undefined")
+    );
+    assert_ne!(
+        group(chromium, 0, "x"),
+        group(&chromium.replace("605", "705"), 0, "x")
+    );
+}
+
+#[test]
+fn map_is_chosen_by_debug_id_or_by_release_service_and_path() {
+    let mut index = Index::default();
+    for (file, script, release, service, debug_id) in [
+        ("any", "app.js", "", "", ""),
+        ("one", "assets/app.js", "1", "", "aa"),
+        ("admin", "admin/app.js", "1", "", ""),
+        ("worker", "dist/app.js", "1", "edge", ""),
+        ("two", "assets/app.js", "2", "", ""),
+    ] {
+        let [file, script, release, service, debug_id] =
+            [file, script, release, service, debug_id].map(str::to_owned);
+        index.add(
+            &[Entry {
+                file,
+                script,
+                release,
+                service,
+                debug_id,
+                ..Entry::default()
+            }],
+            Some("sum"),
+        );
+    }
+    let url = "https://a.test/assets/app.js?v=1";
+    for (path, debug_id, release, service, file) in [
+        (url, None, "1", "web", Some("one")),
+        (url, None, "2", "web", Some("two")),
+        (url, None, "3", "web", Some("any")),
+        ("renamed.js", Some("AA"), "", "", Some("one")),
+        (url, Some("bb"), "1", "web", Some("any")),
+        ("app.js", None, "1", "edge", Some("worker")),
+        ("https://a.test/myapp.js", None, "1", "", None),
+    ] {
+        let found = index.find(Script {
+            path,
+            debug_id,
+            release,
+            service,
+        });
+        assert_eq!(found.map(|entry| &*entry.file), file, "{path} {release}");
+    }
+    assert_eq!(index.expire(1), 3);
+    assert_eq!(Vec::from_iter(index.files().into_keys()), ["two", "worker"]);
+    assert!(!index.has_bundle("sum"));
+}
+
+#[test]
+fn memory_of_a_map_is_known_before_it_is_decoded() {
+    let bomb =
+        json!({ "mappings": "", "sourceRoot": "r".repeat(100_000), "sources": vec![""; 100_000] });
+    assert!(Map::memory_bytes(bomb.to_string().as_bytes()).unwrap() > 10_000_000_000);
+    for file in [
+        "{}",
+        "<html>",
+        r#"{"sections":[{"url":"https://a.test/a.map"}]}"#,
+    ] {
+        assert!(
+            Map::memory_bytes(file.as_bytes())
+                .unwrap_err()
+                .0
+                .contains("is not a source map"),
+            "{file}"
+        );
+    }
+    let inner: serde_json::Value = serde_json::from_slice(&map(0)).unwrap();
+    let sections = format!(
+        "\u{feff})]}}'\n{}",
+        json!({ "sections": [{ "offset": { "line": 3, "column": 10 }, "map": inner }] })
+    );
+    Map::memory_bytes(sections.as_bytes()).unwrap();
+    assert_eq!(
+        Map::decode(sections.as_bytes())
+            .unwrap()
+            .place(3, 610)
+            .unwrap()
+            .line,
+        1
+    );
+}
+
+fn bundle(content: &[u8]) -> Vec<u8> {
+    let mut archive = zip::ZipWriter::new(Cursor::new(Vec::new()));
+    let manifest = json!({ "release": "1", "files": {
+        "a": { "type": "minified_source", "url": "~/js/app.js", "headers": { "Sourcemap": "main.map", "debug-id": "AB" } },
+        "b": { "type": "source_map", "url": "~/js/main.map" },
+    } });
+    for (name, content) in [
+        ("b", content),
+        ("manifest.json", manifest.to_string().as_bytes()),
+    ] {
+        archive
+            .start_file(name, zip::write::SimpleFileOptions::default())
+            .unwrap();
+        archive.write_all(content).unwrap();
+    }
+    [
+        b"SYSB\x02\0\0\0",
+        &archive.finish().unwrap().into_inner()[..],
+    ]
+    .concat()
+}
+
+#[test]
+fn bundle_names_the_script_of_each_map_and_refuses_large_ones() {
+    let mut read = Bundle::open(bundle(&map(0))).unwrap();
+    let (name, entry) = read.maps[0].clone();
+    assert_eq!(
+        [entry.script, entry.release, entry.debug_id],
+        ["js/app.js", "1", "ab"]
+    );
+    assert_eq!(read.read(&name).unwrap(), map(0));
+    let refused = Bundle::open(bundle(&vec![b' '; MAP_BYTES_MAX + 1]))
+        .unwrap()
+        .read("b");
+    assert!(refused.unwrap_err().0.contains("limit 50331648"));
+}
+
+fn changed(mut bytes: Vec<u8>, changes: Vec<(usize, u8)>) -> Vec<u8> {
+    for (at, byte) in changes {
+        let at = at % bytes.len();
+        bytes[at] = byte;
+    }
+    bytes
+}
+
+proptest! {
+    #![proptest_config(Config { rng_seed: RngSeed::Fixed(62), failure_persistence: None, cases: 2_000, ..Config::default() })]
+
+    #[test]
+    fn damaged_bundle_is_refused_or_has_the_same_map(changes in prop::collection::vec((any::<usize>(), any::<u8>()), 1..4)) {
+        if let Ok(content) = Bundle::open(changed(bundle(&map(0)), changes)).and_then(|mut bundle| bundle.read("b")) {
+            prop_assert_eq!(content, map(0));
+        }
+    }
+
+    #[test]
+    fn any_map_and_stack_keep_the_lines_that_are_no_frames(
+        changes in prop::collection::vec((any::<usize>(), prop::sample::select(b"ADgz/+9,;\"\\n[0".to_vec())), 0..4),
+        frames in prop::collection::vec("( +at )?(é|async |f@|g \\()?app[:/ é]{0,3}:[0-2]:[0-9]{1,10}\\)?", 0..6),
+    ) {
+        let file = changed(map(0), changes);
+        if let Ok(map) = Map::memory_bytes(&file).and_then(|_| Map::decode(&file)) {
+            let stack = format!("Error: first\n{}\nlast", frames.join("\n"));
+            let text = resolve(&stack, true, |_| Some(&map)).stack.unwrap_or(stack.clone());
+            prop_assert!(text.starts_with("Error: first\n") && text.ends_with("\nlast"));
+            prop_assert!(text.lines().count() - stack.lines().count() <= 1);
+        }
+    }
+}

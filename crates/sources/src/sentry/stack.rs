@@ -1,0 +1,224 @@
+//! Writes Sentry's frames as the stack trace that their runtime would print, which groups are made from.
+
+use std::borrow::Cow;
+
+use serde_json::json;
+use watershed_grouping::frame_mark;
+use watershed_schema::Column;
+
+use super::{inner, values};
+use crate::json::{self, Loose as _, Members, Object};
+use crate::rows::Row;
+
+/// The innermost frames of the application whose lines of code and variables are kept.
+const DETAILED_FRAMES_MAX: usize = 3;
+
+/// A reported exception, with its causes.
+pub(super) struct Exception<'a> {
+    /// The reported one first.
+    chain: Vec<Link<'a>>,
+    platform: Cow<'a, str>,
+}
+
+struct Link<'a> {
+    kind: String,
+    message: Cow<'a, str>,
+    mechanism: Object<'a>,
+    /// The innermost first.
+    frames: Vec<Object<'a>>,
+}
+
+impl<'a> Link<'a> {
+    fn of(value: &Object<'a>) -> Self {
+        let name = |name| value.text(name).or_absent().filter(|text| !text.is_empty());
+        let frames = inner(value, "stacktrace")
+            .list("frames")
+            .or_absent()
+            .unwrap_or_default();
+        Self {
+            kind: Vec::from_iter(name("module").into_iter().chain(name("type"))).join("."),
+            message: value.id("value").or_absent().unwrap_or_default(),
+            mechanism: inner(value, "mechanism"),
+            frames: frames.into_iter().rev().filter_map(Object::of).collect(),
+        }
+    }
+
+    fn kind(&self) -> &str {
+        if self.kind.is_empty() {
+            "Error"
+        } else {
+            &self.kind
+        }
+    }
+
+    fn title(&self) -> String {
+        format!("{}: {}", self.kind(), self.message)
+    }
+}
+
+fn text<'a>(frame: &Object<'a>, name: &'static str) -> Cow<'a, str> {
+    frame.id(name).or_absent().unwrap_or_default()
+}
+
+fn path<'a>(frame: &Object<'a>) -> Cow<'a, str> {
+    frame
+        .text("abs_path")
+        .or_absent()
+        .unwrap_or_else(|| text(frame, "filename"))
+}
+
+fn function<'a>(frame: &Object<'a>) -> Cow<'a, str> {
+    Some(text(frame, "function"))
+        .filter(|name| name != "?")
+        .unwrap_or_default()
+}
+
+impl<'a> Exception<'a> {
+    /// `None` for a message, to which SDKs attach a stack as an exception without a type.
+    pub(super) fn of(event: &Object<'a>, has_message: bool) -> Option<Self> {
+        let all = values(event, "exception")
+            .into_iter()
+            .rev()
+            .filter_map(Object::of);
+        let chain = Vec::from_iter(all.map(|value| Link::of(&value)));
+        let is_message = has_message && chain.first()?.kind.is_empty();
+        (!is_message && !chain.is_empty()).then(|| Self {
+            chain,
+            platform: text(event, "platform"),
+        })
+    }
+
+    pub(super) fn title(&self) -> String {
+        self.chain[0].title()
+    }
+
+    pub(super) fn write(&self, data: &mut Members, row: &mut Row<'_, '_>) {
+        let reported = &self.chain[0];
+        row.text(Column::Outcome, Some("error"));
+        row.text(Column::ErrorType, Some(reported.kind()));
+        row.text(
+            Column::ErrorMessage,
+            Some(&reported.message).filter(|text| !text.is_empty()),
+        );
+        row.text(Column::ErrorStack, Some(self.stack().trim_end()));
+        data.maybe(
+            "handled",
+            reported.mechanism.raw("handled").map(|raw| raw.get()),
+        );
+        let own = reported
+            .frames
+            .iter()
+            .filter(|frame| frame.bool("in_app").or_absent() != Some(false));
+        let keeps_variables = row.context().keeps_variables;
+        let excerpts = Vec::from_iter(
+            own.filter_map(|frame| excerpt(frame, keeps_variables))
+                .take(DETAILED_FRAMES_MAX),
+        );
+        data.maybe(
+            "excerpts",
+            (!excerpts.is_empty()).then(|| format!("[{}]", excerpts.join(","))),
+        );
+    }
+
+    fn stack(&self) -> String {
+        let mut out = String::new();
+        if self.platform == "python" {
+            for (at, link) in self.chain.iter().rev().enumerate() {
+                out += if at > 0 {
+                    "\nThe above exception was the direct cause of the following exception:\n\n"
+                } else {
+                    ""
+                };
+                out += "Traceback (most recent call last):\n";
+                link.frames
+                    .iter()
+                    .rev()
+                    .for_each(|frame| self.write_frame(frame, &mut out));
+                out.extend([&link.title(), "\n"]);
+            }
+            return out;
+        }
+        for (at, link) in self.chain.iter().enumerate() {
+            let cause = if self.platform == "java" {
+                "Caused by: "
+            } else {
+                "  [cause]: "
+            };
+            out.extend([if at > 0 { cause } else { "" }, &link.title(), "\n"]);
+            link.frames
+                .iter()
+                .for_each(|frame| self.write_frame(frame, &mut out));
+        }
+        out
+    }
+
+    fn write_frame(&self, frame: &Object<'_>, out: &mut String) {
+        let (function, path) = (function(frame), path(frame));
+        let [line, column] = ["lineno", "colno"].map(|name| text(frame, name));
+        let mark = match frame.bool("in_app").or_absent() {
+            // A browser's SDK takes all frames for the application's.
+            Some(is_own) if !is_own || self.platform != "javascript" => frame_mark(&path, is_own),
+            _ => "",
+        };
+        let position = [&*path, &line, &column]
+            .into_iter()
+            .filter(|part| !part.is_empty());
+        let place = || Vec::from_iter(position).join(":");
+        match &*self.platform {
+            "python" => {
+                out.extend([
+                    "  File \"",
+                    &path,
+                    "\", line ",
+                    &line,
+                    ", in ",
+                    &function,
+                    mark,
+                    "\n",
+                ]);
+                let code = text(frame, "context_line");
+                out.extend(
+                    ["    ", code.trim(), "\n"]
+                        .into_iter()
+                        .filter(|_| !code.trim().is_empty()),
+                );
+            }
+            "java" => out.extend([
+                "\tat ",
+                &text(frame, "module"),
+                ".",
+                &function,
+                "(",
+                &place(),
+                ")",
+                mark,
+                "\n",
+            ]),
+            _ if function.is_empty() => out.extend(["    at ", &place(), mark, "\n"]),
+            _ => out.extend(["    at ", &function, " (", &place(), ")", mark, "\n"]),
+        }
+    }
+}
+
+/// The JSON of the lines around a frame, as source maps give them.
+fn excerpt(frame: &Object<'_>, keeps_variables: bool) -> Option<String> {
+    let (code, line) = (
+        frame.text("context_line").or_absent()?,
+        frame.int("lineno").or_absent()?,
+    );
+    let [before, after] = ["pre_context", "post_context"].map(|name| {
+        let lines = frame.list(name).or_absent().unwrap_or_default();
+        Vec::from_iter(
+            lines
+                .into_iter()
+                .map(|raw| json::string(raw.get()).unwrap_or_default()),
+        )
+    });
+    let first_line = line.saturating_sub_unsigned(before.len() as u64);
+    let lines = [before, vec![code], after].concat();
+    let excerpt = json!({ "function": function(frame), "file": path(frame), "line": line, "first_line": first_line, "lines": lines }).to_string();
+    Some(match frame.raw("vars").filter(|_| keeps_variables) {
+        Some(variables) => json::with_member(Some(&excerpt), "variables", variables.get()),
+        None => excerpt,
+    })
+}
