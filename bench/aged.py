@@ -96,6 +96,27 @@ def retain(binary: str, folder: Path, bucket: Bucket) -> dict[str, Any]:
     return report
 
 
+def retain_by_type(binary: str, folder: Path, bucket: Bucket) -> dict[str, Any]:
+    """The largest tenant keeps its spans and logs for eleven months. Its other events must keep their persons."""
+    (folder / "policy.yaml").write_text("retention: {trace: 335d, log: 335d}")
+    counts = (
+        "SELECT event_type, count(*) AS events, count(DISTINCT person_id) AS persons, "
+        "count(*) FILTER (timestamp < now() - interval '336 days') AS old FROM events GROUP BY 1 ORDER BY 1"
+    )
+    with start(binary, folder, bucket, "lake.compaction=false", "query_deadline=15m") as node:
+
+        def count() -> Any:
+            return json.loads(node.run("query", *TENANT, "--format=json", counts))
+
+        report = {"before": count()}
+        with bucket.measure(node) as report["preview"]:
+            report["preview"]["output"] = node.run("policies", "apply", *TENANT, "--yes", str(folder / "policy.yaml")).decode()
+        for run in ["first", "second"]:
+            with bucket.measure(node) as report[run]:
+                report[run]["output"] = node.run("lake", "maintain").decode().splitlines()
+        return report | {"after": count()}
+
+
 def main(binary: str, generator: str, root: str, sessions: str = "30") -> None:
     report: dict[str, Any] = {}
     for name, size in LAKES.items():
@@ -111,6 +132,7 @@ def main(binary: str, generator: str, root: str, sessions: str = "30") -> None:
                 report["one person"] = erase(binary, folder, bucket, range(4_242, 4_243))
                 report["1000 persons"] = erase(binary, folder, bucket, range(1_000, 2_000))
                 report["retention"] = retain(binary, folder, bucket)
+                report["retention by type"] = retain_by_type(binary, folder, bucket)
     print_report(report)
 
 

@@ -28,7 +28,9 @@ export async function finishSignIn() {
   if (!kept) throw new Error("No sign-in was started in this tab.");
   if (response.has("error")) throw new Error(`The provider refused: ${response.get("error")}.`);
   const [code, state, iss] = ["code", "state", "iss"].map((name) => response.get(name) ?? "");
-  const { key, secret } = await json("sign-in/finish", { body: { redirect_url, secret: kept.secret, code, state, iss } });
+  const { key, secret } = await json("sign-in/finish", {
+    body: { redirect_url, secret: kept.secret, code, state, iss },
+  });
   setApiKey(secret, kept.remembers);
   const query = new URLSearchParams(kept.query);
   if (!query.has("tenant") && key.tenants.length > 1 && !key.tenants.includes("default"))

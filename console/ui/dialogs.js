@@ -77,7 +77,9 @@ export async function showSignIn(page) {
   try {
     location.replace(await finishSignIn());
   } catch (error) {
-    page.replaceChildren(h("div", "empty", h("h1", {}, "Sign-in failed"), errorBox(error), providerButton(isKeyRemembered)));
+    page.replaceChildren(
+      h("div", "empty", h("h1", {}, "Sign-in failed"), errorBox(error), providerButton(isKeyRemembered)),
+    );
     page.ariaBusy = "false";
   }
 }

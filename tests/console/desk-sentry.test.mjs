@@ -25,7 +25,7 @@ const desk = await startDesk(server, variables, (folder) => {
     `import { useEffect } from "react";
     import * as Sentry from "${SENTRY}/@sentry/browser/build/npm/esm/prod/index.js";
     Sentry.init({
-      dsn: "${dsn(server, "desk-page")}",
+      dsn: "${dsn(server, "desk_errors")}",
       tracesSampleRate: 1,
       propagateTraceparent: true,
       integrations: [Sentry.browserTracingIntegration()],
@@ -46,20 +46,43 @@ const { page, close } = await startBrowser();
 after(() => desk.stop().then(() => server.kill().then(close)));
 
 test("each bug is one group in both releases, with its line, person, replay and backend trace", async () => {
-  const { all, lines } = await groupsOf(server, "service:desk-page");
-  const found = all.map(({ count, releases, occurrences }) => `${count} ${releases.toSorted()} ${[...new Set(occurrences.map(failedLine))]}`);
-  const expected = [/^2 1.0.0,1.1.0 .*history.length/, /^2 1.0.0,1.1.0 .*ticket.owner.name/, /^6 1.0.0,1.1.0 .*ticket.report.rows/];
+  const { all, lines } = await groupsOf(server, "service:desk_errors");
+  const found = all.map(
+    ({ count, releases, occurrences }) =>
+      `${count} ${releases.toSorted()} ${[...new Set(occurrences.map(failedLine))]}`,
+  );
+  const expected = [
+    /^2 1.0.0,1.1.0 .*history.length/,
+    /^2 1.0.0,1.1.0 .*ticket.owner.name/,
+    /^6 1.0.0,1.1.0 .*ticket.report.rows/,
+  ];
   assert.equal(found.length, 3, `${lines}`);
-  for (const pattern of expected) assert(found.some((line) => pattern.test(line)), `${pattern} in ${found}`);
+  for (const pattern of expected)
+    assert(
+      found.some((line) => pattern.test(line)),
+      `${pattern} in ${found}`,
+    );
 
   const group = all.find(({ count }) => count === 6);
-  assert.deepEqual(group.person_ids.toSorted(), [1, 2, 3, 4, 5, 6].map((n) => `agent${n}`));
+  assert.deepEqual(
+    group.person_ids.toSorted(),
+    [1, 2, 3, 4, 5, 6].map((n) => `agent${n}`),
+  );
   const [{ trace_id }] = group.occurrences;
-  await eventually(async () => assert.equal((await server.sql(`SELECT 1 FROM events WHERE trace_id = '${trace_id}' AND service_name = 'desk-api' AND is_request`)).length, 1));
+  await eventually(async () =>
+    assert.equal(
+      (
+        await server.sql(
+          `SELECT 1 FROM events WHERE trace_id = '${trace_id}' AND service_name = 'desk-api' AND is_request`,
+        )
+      ).length,
+      1,
+    ),
+  );
   await visit(page, server, "errors", { id: group.fingerprint });
   assert.match(await page.locator(".excerpt[open] .raising").innerText(), /ticket.report.rows/);
   await press(page, "Open trace");
-  assert.match(await page.locator("main").innerText(), /desk-page.*desk-api/s);
+  assert.match(await page.locator("main").innerText(), /desk_errors.*desk-api/s);
   await page.goBack();
   await press(page, "Watch replay");
   await page.frameLocator("iframe").getByText("Tea order").first().waitFor({ state: "attached" });

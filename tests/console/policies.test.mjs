@@ -5,8 +5,8 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { promisify } from "node:util";
-import { SERVER, span } from "./support/spans.mjs";
 import { BINARY, startServer, temporaryFolder } from "./support/server.mjs";
+import { SERVER, span } from "./support/spans.mjs";
 
 const DAY = 86_400_000;
 const [admin_key, data_dir, folder] = [crypto.randomUUID(), temporaryFolder(), temporaryFolder()];
@@ -26,14 +26,23 @@ const event = (id, event_type, days, more) => ({
 });
 function apply(tenant, text, ...flags) {
   writeFileSync(join(folder, "policy.yaml"), text);
-  return server.cli("policies", "apply", join(folder, "policy.yaml"), ...(tenant ? ["--tenant", tenant] : ["--defaults"]), ...flags);
+  return server.cli(
+    "policies",
+    "apply",
+    join(folder, "policy.yaml"),
+    ...(tenant ? ["--tenant", tenant] : ["--defaults"]),
+    ...flags,
+  );
 }
 
 test("rules drop events and remove fields, after a preview, in one tenant only", async () => {
   const events = (round) => [
     event(`${round} debug`, "log", 0, { log_level: "debug" }),
     event(`${round} debug of payments`, "log", 0, { log_level: "debug", service_name: "payments" }),
-    event(`${round} request`, "trace", 0, { service_name: "api", attributes: { "http.body": `hunter${round}`, size: 2 } }),
+    event(`${round} request`, "trace", 0, {
+      service_name: "api",
+      attributes: { "http.body": `hunter${round}`, size: 2 },
+    }),
   ];
   await send("rules", events(1));
   const policy = `rules:
@@ -49,8 +58,17 @@ test("rules drop events and remove fields, after a preview, in one tenant only",
   await send("neighbour", events(3));
   assert.deepEqual((await names("rules")).slice(3), ["2 debug of payments", "2 request"]);
   assert.equal((await names("neighbour")).length, 3);
-  assert.deepEqual(await sql("rules", "SELECT attributes.size, json_get(attributes, 'http.body') AS body FROM events WHERE id = '2 request'").then(([row]) => Object.values(row)), ["2"]);
-  assert.match(await (await server.request("/metrics")).text(), /watershed_events_dropped_total\{signal="native"\} 1\n/);
+  assert.deepEqual(
+    await sql(
+      "rules",
+      "SELECT attributes.size, json_get(attributes, 'http.body') AS body FROM events WHERE id = '2 request'",
+    ).then(([row]) => Object.values(row)),
+    ["2"],
+  );
+  assert.match(
+    await (await server.request("/metrics")).text(),
+    /watershed_events_dropped_total\{signal="native"\} 1\n/,
+  );
   const audit = await sql("_audit", "SELECT data FROM events WHERE event_name = 'policy.applied'");
   assert.match(JSON.stringify(audit), /level:debug/);
 
@@ -71,12 +89,24 @@ test("with one trace in ten kept, traces are whole, retries agree, and rates are
   const calls = each((trace) => span(trace, "cart", "2<1", SERVER, 0, 20, { traceState: "ot=th:8" }));
   for (const body of [requests, calls, requests]) await server.json("/v1/traces", body, as("sampled"));
   await send("sampled", [event("purchase", "track", 0), event("change", "cdc", 0)]);
-  const sizes = await sql("sampled", "SELECT spans, count(*) AS n FROM (SELECT count(*) AS spans FROM events WHERE event_type = 'trace' GROUP BY trace_id) GROUP BY 1");
-  assert.deepEqual(sizes.map(({ spans }) => spans), [2]);
+  const sizes = await sql(
+    "sampled",
+    "SELECT spans, count(*) AS n FROM (SELECT count(*) AS spans FROM events WHERE event_type = 'trace' GROUP BY trace_id) GROUP BY 1",
+  );
+  assert.deepEqual(
+    sizes.map(({ spans }) => spans),
+    [2],
+  );
   const kept = sizes[0].n;
   assert(Math.abs(kept - TRACES / 10) < 3 * Math.sqrt(TRACES * 0.09), `${kept}`);
   const { groups } = await server.json("/v1/services", undefined, as("sampled"));
-  assert.deepEqual(groups.map(({ name, requests }) => [name, Math.round(requests)]), [["cart", 20 * kept], ["web", 10 * kept]]);
+  assert.deepEqual(
+    groups.map(({ name, requests }) => [name, Math.round(requests)]),
+    [
+      ["cart", 20 * kept],
+      ["web", 10 * kept],
+    ],
+  );
   assert.deepEqual(await sql("sampled", "SELECT count(*) AS n FROM events WHERE event_type <> 'trace'"), [{ n: 2 }]);
   const [usage] = (await server.json("/v1/usage?by=tenant", undefined, as("sampled"))).rows;
   assert.equal(usage.received_events - usage.dropped_events, 2 * kept + 2);
@@ -99,19 +129,30 @@ test("retention by type keeps the links and traits of the events that remain", a
   ];
   for (const tenant of ["aged", "unchanged"]) await send(tenant, events);
   const policy = "retention: {log: 7d, track: 90d}";
-  assert.match(await apply("aged", policy, "--dry-run"), /log in aged: 7d deletes up to 5 stored events\n.*track in aged: 90d deletes up to 2 /);
+  assert.match(
+    await apply("aged", policy, "--dry-run"),
+    /log in aged: 7d deletes up to 5 stored events\n.*track in aged: 90d deletes up to 2 /,
+  );
   await apply("aged", policy, "--yes");
   await server.cli("lake", "delete", "--tenant", "aged", "--actor", "archives all events");
   for (let round = 0; round < 2; round++) await server.cli("lake", "maintain");
   assert.deepEqual(await names("aged"), ["link of ann", "link of bob", "new log", "traits", "view"]);
-  assert.deepEqual(await sql("aged", "SELECT person_id, person.plan AS plan FROM events WHERE id = 'view'"), [{ person_id: "ann", plan: "pro" }]);
+  assert.deepEqual(await sql("aged", "SELECT person_id, person.plan AS plan FROM events WHERE id = 'view'"), [
+    { person_id: "ann", plan: "pro" },
+  ]);
   assert.equal((await names("unchanged")).length, events.length - 1);
 
-  assert.match(await apply("", "retention: {page: 30d}", "--dry-run"), /page in aged: 30d deletes up to 1 .*\n.*page in unchanged/);
+  assert.match(
+    await apply("", "retention: {page: 30d}", "--dry-run"),
+    /page in aged: 30d deletes up to 1 .*\n.*page in unchanged/,
+  );
   await apply("", "retention: {page: 30d}", "--yes");
   await apply("aged", "retention: {page: forever}");
   await server.cli("lake", "maintain");
-  assert.deepEqual([(await names("aged")).includes("view"), (await names("unchanged")).includes("view")], [true, false]);
+  assert.deepEqual(
+    [(await names("aged")).includes("view"), (await names("unchanged")).includes("view")],
+    [true, false],
+  );
 });
 
 test("a tenant lowers its limits, and can neither raise nor delete those of the operator", async () => {
@@ -119,20 +160,34 @@ test("a tenant lowers its limits, and can neither raise nor delete those of the 
   const keyOf = async (scope) => (await server.cli("keys", "create", "--tenant", "bound", "--scope", scope)).trim();
   const [admin, editor] = [await keyOf("admin"), await keyOf("edit")];
   const post = (path, body, key = admin) => server.request(`/v1/${path}`, body, { authorization: `Bearer ${key}` });
-  for (const body of [{ limits: { events_per_second: 0 } }, { limits: { bytes_per_day: "2GiB" } }, { retention: { log: "31d" } }, { retention: { default: "forever" } }])
+  for (const body of [
+    { limits: { events_per_second: 0 } },
+    { limits: { bytes_per_day: "2GiB" } },
+    { retention: { log: "31d" } },
+    { retention: { default: "forever" } },
+  ])
     assert.match(await (await post("policy", body)).text(), /only an admin of all tenants can raise it/);
   assert.equal((await post("policy", {}, editor)).status, 403);
   assert.equal((await post("policy?defaults=true", {})).status, 403);
   assert.equal((await post("policy/preview?defaults=true", {})).status, 403);
-  assert.deepEqual((await (await post("policies")).json()).policies.map(({ tenant }) => tenant), ["*", "bound"]);
+  assert.deepEqual(
+    (await (await post("policies")).json()).policies.map(({ tenant }) => tenant),
+    ["*", "bound"],
+  );
 
   assert.equal((await post("policy", { limits: { events_per_second: 1 } })).status, 200);
-  await post("native", Array.from({ length: 50 }, (_, at) => event(`${at}`, "log", 0)));
+  await post(
+    "native",
+    Array.from({ length: 50 }, (_, at) => event(`${at}`, "log", 0)),
+  );
   assert.match(await (await post("native", [])).text(), /sends more than 1 events a second/);
   const { effective } = await (await post("policy/delete", {})).json();
   assert.deepEqual([effective.limits.events_per_second, effective.retention.log], [100, "30d"]);
   await server.cli("policies", "delete", "--tenant", "bound", "--yes");
-  assert.equal(JSON.parse(await server.cli("policies", "get", "--tenant", "bound", "--effective")).limits.events_per_second, 0);
+  assert.equal(
+    JSON.parse(await server.cli("policies", "get", "--tenant", "bound", "--effective")).limits.events_per_second,
+    0,
+  );
 });
 
 test("a search and a time range delete a secret from both tiers, and nothing else", async () => {
@@ -145,12 +200,23 @@ test("a search and a time range delete a secret from both tiers, and nothing els
   const words = ["lake", "delete", "--tenant", "leak", "--search", 'message:"sk_live_"', "--since", "2d"];
   assert.match(await server.cli(...words, "--dry-run"), /^2 rows would be deleted: 1 in the lake, 1 in the hot tier/);
   assert.match(await server.cli(...words), /\t2 rows removed/);
-  assert.deepEqual([await names("leak"), await names("beside")], [["a", "b", "before"], ["a", "b", "before"]]);
-  assert.deepEqual(await sql("leak", "SELECT log_message FROM events WHERE log_message LIKE '%sk_live%'"), [{ log_message: "key sk_live_0" }]);
+  assert.deepEqual(
+    [await names("leak"), await names("beside")],
+    [
+      ["a", "b", "before"],
+      ["a", "b", "before"],
+    ],
+  );
+  assert.deepEqual(await sql("leak", "SELECT log_message FROM events WHERE log_message LIKE '%sk_live%'"), [
+    { log_message: "key sk_live_0" },
+  ]);
   assert.doesNotMatch(JSON.stringify(await sql("_audit", "SELECT data FROM events")) + server.log(), /sk_live/);
   await assert.rejects(server.cli(...words.slice(0, -2)), /--since/);
   await assert.rejects(server.cli("lake", "delete", "--tenant", "leak", "--since", "2d"), /need --search/);
-  await assert.rejects(server.cli("lake", "delete", "--tenant", "leak", "--search", " ", "--since", "2d"), /search: must not be empty/);
+  await assert.rejects(
+    server.cli("lake", "delete", "--tenant", "leak", "--search", " ", "--since", "2d"),
+    /search: must not be empty/,
+  );
   assert.equal((await names("leak")).length, 3);
 });
 

@@ -32,7 +32,9 @@ test("a destination and the redaction change, and the others are named", async (
   assert.doesNotMatch(server.log(), /secret-path/);
   assert.doesNotMatch(await stored("after"), /hunter2/);
   assert.equal((await server.sql("SELECT unnest(range(10))")).length, 10);
-  await server.json("/v1/rules", { groups: [{ name: "all", interval: "5s", rules: [{ alert: "Any", search: "", window: "1h", above: 0 }] }] });
+  await server.json("/v1/rules", {
+    groups: [{ name: "all", interval: "5s", rules: [{ alert: "Any", search: "", window: "1h", above: 0 }] }],
+  });
   await eventually(() => assert.deepEqual(notified.slice(0, 1), ["/secret-path"]));
 });
 
@@ -44,7 +46,10 @@ test("invalid settings change nothing", async () => {
 });
 
 test("the log's filter and the rate limits change", async () => {
-  await reload('log = "info,watershed_service=debug"\n[limits]\nevents_per_second = 1', /reloaded.*limits\.events_per_second, log/);
+  await reload(
+    'log = "info,watershed_service=debug"\n[limits]\nevents_per_second = 1',
+    /reloaded.*limits\.events_per_second, log/,
+  );
   await server.send(Array.from({ length: 50 }, () => ({ event_type: "log", event_name: "line" })));
   assert.equal((await server.request("/v1/native", [])).status, 429);
   writeFileSync(config, 'log = "off"');

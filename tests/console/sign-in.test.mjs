@@ -21,7 +21,11 @@ let turn = 0;
 const proxy = createServer((request, response) => {
   const headers = { ...request.headers, "x-forwarded-prefix": "/events" };
   const url = nodes[turn++ % 3].http + request.url.replace("/events", "");
-  request.pipe(forward(url, { method: request.method, headers }, (answer) => answer.pipe(response.writeHead(answer.statusCode, answer.headers))));
+  request.pipe(
+    forward(url, { method: request.method, headers }, (answer) =>
+      answer.pipe(response.writeHead(answer.statusCode, answer.headers)),
+    ),
+  );
 });
 const base = `http://${await listen(proxy)}/events`;
 const redirect_url = `${base}/console/sign-in`;
@@ -31,7 +35,9 @@ const issuer = `http://${await listen(providerServer)}`;
 const newKey = () => generateKeyPairSync("rsa", { modulusLength: 2048 });
 const { privateKey, publicKey } = newKey();
 const provider = new Provider(issuer, {
-  clients: [{ client_id: "watershed", client_secret: SECRET, redirect_uris: [redirect_url, `${base}/other/console/sign-in`] }],
+  clients: [
+    { client_id: "watershed", client_secret: SECRET, redirect_uris: [redirect_url, `${base}/other/console/sign-in`] },
+  ],
   jwks: { keys: [{ ...privateKey.export({ format: "jwk" }), kid: "one" }] },
   claims: { email: ["email", "email_verified"], groups: ["groups"] },
   cookies: { keys: ["test"] },
@@ -71,7 +77,8 @@ const { page, close } = await startBrowser();
 after(() => Promise.all(nodes.map((node) => node.kill())).then(close));
 
 const keyOfTab = () => page.evaluate(() => sessionStorage.getItem("key"));
-const withKey = (key, path, body, headers) => nodes[turn++ % 3].request(path, body, { authorization: `Bearer ${key}`, ...headers });
+const withKey = (key, path, body, headers) =>
+  nodes[turn++ % 3].request(path, body, { authorization: `Bearer ${key}`, ...headers });
 
 /** Resolves to the key, or to the error that the page shows. Without a name, the provider's session goes on. */
 async function signIn(name, view = "logs?q=level%3Aerror") {
@@ -100,7 +107,10 @@ test("a group's member signs in, returns to their page, is named in the audit lo
   assert.equal(page.url(), `${base}/console/logs?q=level%3Aerror`);
   assert(!urls.some((url) => url.includes(key)));
   const [own] = (await (await withKey(key, "/v1/keys")).json()).keys;
-  assert.deepEqual([own.name, own.tenants, own.scopes, own.expires_at_ms - own.created_at_ms], ["ann@shop.example", ["acme"], ["admin"], 12 * 3_600_000]);
+  assert.deepEqual(
+    [own.name, own.tenants, own.scopes, own.expires_at_ms - own.created_at_ms],
+    ["ann@shop.example", ["acme"], ["admin"], 12 * 3_600_000],
+  );
   const created = await (await withKey(key, "/v1/keys", { scopes: ["ingest"], tenants: ["acme"] })).json();
   assert.equal(created.key.expires_at_ms, 0, "a sender's key outlasts the session");
   assert.deepEqual(await (await withKey(created.secret, "/v1/sign-out", {})).json(), { is_revoked: false });
@@ -111,7 +121,10 @@ test("a group's member signs in, returns to their page, is named in the audit lo
   for (const _ of nodes) assert.equal((await withKey(key, "/v1/keys")).status, 401);
   const sql = "SELECT event_name FROM events WHERE actor_name = 'ann@shop.example' ORDER BY timestamp";
   const audit = await nodes[0].json("/v1/sql", { sql }, { "x-scope-orgid": "_audit" });
-  assert.deepEqual(audit.map((row) => row.event_name), ["signed_in", "key.created", "signed_out"]);
+  assert.deepEqual(
+    audit.map((row) => row.event_name),
+    ["signed_in", "key.created", "signed_out"],
+  );
 });
 
 test("an identity that no rule matches gets nothing, and a verified domain only its rights", async () => {
@@ -121,7 +134,10 @@ test("an identity that no rule matches gets nothing, and a verified domain only 
   const { key } = await signIn("bob");
   assert.match(page.url(), /tenant=acme/);
   const query = (tenant) => withKey(key, "/v1/sql", { sql: "SELECT 1" }, { "x-scope-orgid": tenant });
-  assert.deepEqual([(await query("globex")).status, (await query("default")).status, (await withKey(key, "/v1/keys")).status], [200, 403, 403]);
+  assert.deepEqual(
+    [(await query("globex")).status, (await query("default")).status, (await withKey(key, "/v1/keys")).status],
+    [200, 403, 403],
+  );
 });
 
 const encode = (value) => Buffer.from(JSON.stringify(value)).toString("base64url");
@@ -146,7 +162,10 @@ test("a wrong issuer, audience, nonce, state, algorithm, signature or expiry is 
     [{ callback: ["state", "other"] }, /the state is not that of this tab/],
     [{ callback: ["code", "other"] }, /does not accept the code/],
     [token({}, { alg: "none" }, () => ""), /no algorithm with a public key/],
-    [token({}, { alg: "HS256" }, hs256(publicKey.export({ type: "spki", format: "pem" }))), /no algorithm with a public key/],
+    [
+      token({}, { alg: "HS256" }, hs256(publicKey.export({ type: "spki", format: "pem" }))),
+      /no algorithm with a public key/,
+    ],
     [token({}, {}, rs256(newKey().privateKey)), /InvalidSignature/],
     [token({}, { kid: "two" }), /its key is unknown/],
     [token({ exp: Math.floor(Date.now() / 1000) - 120 }), /ExpiredSignature/],
@@ -164,7 +183,10 @@ test("a wrong issuer, audience, nonce, state, algorithm, signature or expiry is 
 
 test("a wrong return address is refused, even if the provider knows it", async () => {
   const wrong = { redirect_url: `${base}/other/console/sign-in` };
-  for (const [step, body] of [["start", wrong], ["finish", { ...wrong, secret: "s", code: "c", state: "t" }]]) {
+  for (const [step, body] of [
+    ["start", wrong],
+    ["finish", { ...wrong, secret: "s", code: "c", state: "t" }],
+  ]) {
     const response = await nodes[0].request(`/v1/sign-in/${step}`, body);
     assert.equal(response.status, 403);
     assert.match(await response.text(), /is not in the setting oidc.redirect_urls/);

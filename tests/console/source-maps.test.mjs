@@ -16,13 +16,22 @@ after(() => Promise.all(nodes.map((node) => node.kill())).then(close));
 const as = (tenant) => ({ "x-scope-orgid": tenant });
 const MAIN = "globalThis.BUGS = BUGS;";
 const projects = { 1: bundle("1", MAIN), 2: bundle("2", MAIN) };
-const upload = (node, release, ...more) => node.cli("sourcemaps", "upload", join(projects[release], "dist"), "--release", release, ...more);
-const listed = async (node, ...more) => JSON.parse(await node.cli("sourcemaps", "list", "--format", "json", ...more)).map((map) => `${map.release} ${map.script}`);
-const files = (folder) => readdirSync(folder, { recursive: true }).filter((name) => name.includes("_sourcemaps/")).map((name) => join(folder, name));
+const upload = (node, release, ...more) =>
+  node.cli("sourcemaps", "upload", join(projects[release], "dist"), "--release", release, ...more);
+const listed = async (node, ...more) =>
+  JSON.parse(await node.cli("sourcemaps", "list", "--format", "json", ...more)).map(
+    (map) => `${map.release} ${map.script}`,
+  );
+const files = (folder) =>
+  readdirSync(folder, { recursive: true })
+    .filter((name) => name.includes("_sourcemaps/"))
+    .map((name) => join(folder, name));
 
 async function stacksOf(release) {
   const code = `await import("./dist/app.js"); console.log(JSON.stringify(BUGS.map((bug) => { try { bug() } catch (e) { return e.stack } })))`;
-  return JSON.parse((await run(process.execPath, ["--input-type=module", "-e", code], { cwd: projects[release] })).stdout);
+  return JSON.parse(
+    (await run(process.execPath, ["--input-type=module", "-e", code], { cwd: projects[release] })).stdout,
+  );
 }
 const stacks = { 1: await stacksOf(1), 2: await stacksOf(2) };
 const message = "Cannot read properties of undefined (reading 'amount')";
@@ -40,15 +49,24 @@ test("a missing map is named with its command, and one that comes late makes the
   await nodes[0].json("/v1/native", native("early", "1"));
   const { all } = await groupsOf(nodes[1], "service:early");
   await visit(page, nodes[1], "errors", { id: all[0].fingerprint });
-  assert.match(await page.locator(".missing-maps").innerText(), /dist\/app.js.*watershed sourcemaps upload dist --release '1'/s);
+  assert.match(
+    await page.locator(".missing-maps").innerText(),
+    /dist\/app.js.*watershed sourcemaps upload dist --release '1'/s,
+  );
   for (const release of ["1", "2"]) await upload(nodes[0], release);
   for (const node of nodes)
     await eventually(async () => {
       await node.json("/v1/native", native("probe", "2"));
-      assert.match((await node.sql("SELECT error_stack FROM events ORDER BY timestamp DESC LIMIT 1"))[0].error_stack, /cart.js/);
+      assert.match(
+        (await node.sql("SELECT error_stack FROM events ORDER BY timestamp DESC LIMIT 1"))[0].error_stack,
+        /cart.js/,
+      );
     });
   const [late] = (await groupsOf(nodes[2], "service:early")).all[0].occurrences;
-  assert.deepEqual([failedLine(late), late.raw_stack, late.missing_maps], ["src/cart.js:6 sum += item.price.amount;", stacks[1][0], undefined]);
+  assert.deepEqual(
+    [failedLine(late), late.raw_stack, late.missing_maps],
+    ["src/cart.js:6 sum += item.price.amount;", stacks[1][0], undefined],
+  );
   assert.deepEqual(await listed(nodes[1]), ["1 app.js", "2 app.js"]);
 });
 
@@ -63,22 +81,46 @@ test("our script, Workers and OpenTelemetry have one group for each bug in both 
   const visitor = await page.context().newPage();
   for (const release of ["1", "2"]) {
     await visitor.goto(`http://${address}/${release}`);
-    await visitor.evaluate("new Promise((done) => [...BUGS, done].map((step) => setTimeout(step))).then(() => watershed.flush())");
+    await visitor.evaluate(
+      "new Promise((done) => [...BUGS, done].map((step) => setTimeout(step))).then(() => watershed.flush())",
+    );
     const pairs = (all) => Object.entries(all).map(([key, stringValue]) => ({ key, value: { stringValue } }));
     for (const stack of stacks[release]) {
-      const attributes = pairs({ "exception.type": "TypeError", "exception.message": message, "exception.stacktrace": stack });
+      const attributes = pairs({
+        "exception.type": "TypeError",
+        "exception.message": message,
+        "exception.stacktrace": stack,
+      });
       const resource = { attributes: pairs({ "service.name": "otel", "service.version": release }) };
       const logRecords = [{ timeUnixNano: `${Date.now()}000000`, severityNumber: 17, attributes }];
       await nodes[1].json("/v1/logs", { resourceLogs: [{ resource, scopeLogs: [{ logRecords }] }] });
-      const exceptions = [{ timestamp: Date.now(), name: "TypeError", message, stack: stack.replaceAll(/file:\S+\/dist\//g, "").replace(/.*\n/, "") }];
-      await nodes[2].json("/v1/tail", [{ scriptName: "worker", scriptVersion: { id: release }, outcome: "exception", eventTimestamp: Date.now(), exceptions }]);
+      const exceptions = [
+        {
+          timestamp: Date.now(),
+          name: "TypeError",
+          message,
+          stack: stack.replaceAll(/file:\S+\/dist\//g, "").replace(/.*\n/, ""),
+        },
+      ];
+      await nodes[2].json("/v1/tail", [
+        {
+          scriptName: "worker",
+          scriptVersion: { id: release },
+          outcome: "exception",
+          eventTimestamp: Date.now(),
+          exceptions,
+        },
+      ]);
     }
   }
   for (const service of ["page", "otel", "worker"])
     await eventually(async () => {
       const { all, lines } = await groupsOf(nodes[0], `service:${service}`);
       assert.deepEqual(lines, ["add (cart.js) 2 1,2", "discount (cart.js) 2 1,2"], service);
-      assert.deepEqual(all[1].occurrences.map(failedLine), [15, 13].map((line) => `src/cart.js:${line} return coupon.amount;`));
+      assert.deepEqual(
+        all[1].occurrences.map(failedLine),
+        [15, 13].map((line) => `src/cart.js:${line} return coupon.amount;`),
+      );
     });
   site.close();
   await visitor.close();
@@ -131,5 +173,8 @@ test("a backup has the maps, old releases expire, and a map that is damaged late
   assert.equal((await groupsOf(restored, "service:damaged")).all[0].occurrences[0].error_stack, stacks[2][0]);
   await restored.cli("sourcemaps", "delete", "--release", "2");
   assert.deepEqual(await listed(restored), []);
-  assert.match((await groupsOf(restored, "service:restored")).all[0].occurrences[0].error_stack, /at add \(src\/cart.js:6/);
+  assert.match(
+    (await groupsOf(restored, "service:restored")).all[0].occurrences[0].error_stack,
+    /at add \(src\/cart.js:6/,
+  );
 });

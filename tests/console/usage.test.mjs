@@ -39,7 +39,9 @@ async function equalsSql(node) {
   for (const tenant of TENANTS) {
     const sql = "SELECT day, event_type, service_name AS service, count(*) AS n FROM events GROUP BY 1, 2, 3";
     const expected = (await node.json("/v1/sql", { sql }, as(tenant))).map((row) => line(row, row.n)).sort();
-    const own = (await node.json(`/v1/usage?${YEAR}`, undefined, as(tenant))).rows.filter((row) => row.stored_events > 0);
+    const own = (await node.json(`/v1/usage?${YEAR}`, undefined, as(tenant))).rows.filter(
+      (row) => row.stored_events > 0,
+    );
     for (const rows of [own, all.filter((row) => row.tenant === tenant)])
       assert.deepEqual(rows.map((row) => line(row, row.stored_events)).sort(), expected);
   }
@@ -57,7 +59,9 @@ test("stored events equal SQL's counts in both tiers and over a fail-over, and b
   }
   await equalsSql(nodes[0]);
   assert.equal((await total(nodes[2], "globex")).received_events, 600, "the retry counts once");
-  await eventually(() => assert.match(readFileSync(filesOf(RegExp(`_usage/${TODAY}`))[0], "utf8"), /"received":.*globex/));
+  await eventually(() =>
+    assert.match(readFileSync(filesOf(RegExp(`_usage/${TODAY}`))[0], "utf8"), /"received":.*globex/),
+  );
 
   const { nodes: members } = await nodes[0].json("/v1/cluster");
   const leader = "abc".indexOf(members.find(({ controller }) => controller).zone.at(-1));
@@ -95,7 +99,8 @@ test("a year is answered from the ledgers, without the files of past days", asyn
   }
   const day = new Date(Date.now() - 2 * DAY).toISOString().slice(0, 10);
   const past = (ending) => filesOf(ending).filter((file) => /[=/](\d{4}-\d\d(-\d\d)?)/.exec(file)[1] < day);
-  const recorded = () => past(/_usage\/.*json$/).flatMap((file) => JSON.parse(readFileSync(file)).stored.flatMap((part) => part.files));
+  const recorded = () =>
+    past(/_usage\/.*json$/).flatMap((file) => JSON.parse(readFileSync(file)).stored.flatMap((part) => part.files));
   await restart();
   await eventually(() => assert.equal(recorded().length, past(/\.parquet$/).length));
   const old = past(/\.parquet$/);
@@ -115,27 +120,46 @@ test("deleted rows leave the figures at once, and a tenant sees only its own", a
   const key = (await nodes[0].cli("keys", "create", "--tenant", "acme", "--scope", "admin")).trim();
   const get = (path, headers) => nodes[1].request(path, undefined, { authorization: `Bearer ${key}`, ...headers });
   const { rows } = await (await get(`/v1/usage?${YEAR}&by=tenant`)).json();
-  assert.deepEqual(rows.map((row) => [row.tenant, row.stored_events, row.stored_bytes]), [["acme", 700, null]]);
+  assert.deepEqual(
+    rows.map((row) => [row.tenant, row.stored_events, row.stored_bytes]),
+    [["acme", 700, null]],
+  );
   assert.equal((await get("/v1/usage?all_tenants=true")).status, 403);
   assert.equal((await get("/v1/usage", as("globex"))).status, 403);
-  assert.match(await nodes[0].cli("usage", "--by", "tenant", "--since", "365d", "--format", "csv"), /^acme,\d+,\d+,0,0,700,\d+$/m);
-  for (const [query, message] of [["by=host", /by: \\"host\\" is not one of/], ["from=2020-01-01&to=2026-01-01", /1831 days/], ["to=now", /to: /]])
+  assert.match(
+    await nodes[0].cli("usage", "--by", "tenant", "--since", "365d", "--format", "csv"),
+    /^acme,\d+,\d+,0,0,700,\d+$/m,
+  );
+  for (const [query, message] of [
+    ["by=host", /by: \\"host\\" is not one of/],
+    ["from=2020-01-01&to=2026-01-01", /1831 days/],
+    ["to=now", /to: /],
+  ])
     assert.match(await (await get(`/v1/usage?${query}`)).text(), message);
 });
 
 test("a daily quota of the cluster warns, fires a rule, refuses, and can be raised", async () => {
   await nodes[0].json("/v1/policy", { limits: { events_per_day: 100 } }, as("initech"));
-  const rule = { alert: "Quota", sql: "SELECT sum(received_events - dropped_events) AS value FROM usage(1)", above: 80, window: "1h" };
+  const rule = {
+    alert: "Quota",
+    sql: "SELECT sum(received_events - dropped_events) AS value FROM usage(1)",
+    above: 80,
+    window: "1h",
+  };
   await nodes[0].json("/v1/rules", { groups: [{ name: "usage", interval: "5s", rules: [rule] }] }, as("initech"));
   const send = (node, batch) => node.request("/v1/native", batch, as("initech"));
   assert.equal((await (await send(nodes[1], events("a", 85))).json()).warnings, undefined);
-  await eventually(async () => assert.match((await (await send(nodes[2], [])).json()).warnings?.[0] ?? "", /used 85 of its 100 events/));
+  await eventually(async () =>
+    assert.match((await (await send(nodes[2], [])).json()).warnings?.[0] ?? "", /used 85 of its 100 events/),
+  );
   await send(nodes[2], events("b", 15));
   const refused = await send(nodes[2], events("c", 1));
   assert.equal(refused.status, 429);
   assert.match(await refused.text(), /used 100 of its 100 events a day; it can send again at 00:00 UTC/);
   await eventually(async () => assert.equal((await send(nodes[0], [])).status, 429));
-  await eventually(async () => assert.match(JSON.stringify(await nodes[0].json("/v1/rules", undefined, as("initech"))), /"firing"/));
+  await eventually(async () =>
+    assert.match(JSON.stringify(await nodes[0].json("/v1/rules", undefined, as("initech"))), /"firing"/),
+  );
   await nodes[0].json("/v1/native", events("other", 1), as("default"));
   await nodes[0].json("/v1/policy", { limits: { events_per_day: 1000 } }, as("initech"));
   await eventually(async () => assert.equal((await send(nodes[2], events("c", 1))).status, 200));
@@ -144,7 +168,10 @@ test("a daily quota of the cluster warns, fires a rule, refuses, and can be rais
 test("the page leads from a costly pattern to its rule, its preview and its effect", async () => {
   await page.addInitScript((key) => sessionStorage.setItem("key", key), admin_key);
   await visit(page, nodes[0], "usage", { tenant: "globex" });
-  assert.match(await page.locator("main").innerText(), /All tenants.*acme.*Largest log patterns.*cache miss for key.*Largest attributes.*attributes\.body/s);
+  assert.match(
+    await page.locator("main").innerText(),
+    /All tenants.*acme.*Largest log patterns.*cache miss for key.*Largest attributes.*attributes\.body/s,
+  );
   const sql = "SELECT count(*) AS n FROM events WHERE log_message IS NOT NULL AND timestamp > now() - INTERVAL '1 day'";
   const [{ n }] = await nodes[0].json("/v1/sql", { sql }, as("globex"));
   await press(page, "Drop…");

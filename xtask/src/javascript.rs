@@ -1,5 +1,5 @@
 //! Checks of the JavaScript and TypeScript: Biome lints all of it (`biome.jsonc`), and `tsc --strict` checks the types
-//! of the client, and of the console and its tests (`tsconfig.json`).
+//! of the client, and of the console (`tsconfig.json`).
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,10 +12,7 @@ pub(crate) fn lint(root: &Path) -> anyhow::Result<()> {
     prepare::run(tool(&tools, "biome", root).args(["ci", "--error-on-warnings"]))?;
     prepare::run(tool(&tools, "tsc", root).args(["--noEmit", "--project", "clients/typescript"]))?;
     // The packages are outside the checkout, where tsc does not look by itself.
-    let project = format!(
-        r#"{{"extends": {:?}, "compilerOptions": {{"paths": {{"playwright-core": ["./node_modules/playwright-core"]}}}}}}"#,
-        root.join("tsconfig.json")
-    );
+    let project = format!(r#"{{"extends": {:?}}}"#, root.join("tsconfig.json"));
     fs::write(tools.join("tsconfig.json"), project)?;
     prepare::run(tool(&tools, "tsc", root).arg("--project").arg(&tools))
 }

@@ -24,7 +24,12 @@ export function stackWithCode({ error_stack, raw_stack, excerpts, missing_maps, 
         "div",
         "pad stack missing-maps",
         h("p", {}, `No source map was found for ${missing_maps.join(", ")}. Upload the maps of that build:`),
-        h("div", "row", h("code", {}, command), copyButton("Copy", () => command)),
+        h(
+          "div",
+          "row",
+          h("code", {}, command),
+          copyButton("Copy", () => command),
+        ),
       ),
     objects(excerpts).map(excerpt),
     error_stack ? stackTrace(error_stack) : h("p", "pad muted", "This exception has no stack trace."),
@@ -43,7 +48,11 @@ function excerpt({ function: name, file, line, first_line, lines, variables }, p
     "details",
     { class: "excerpt", open: place === 0 },
     h("summary", "pad mono", `${text(file)}:${text(line)}`, name && muted(` in ${text(name)}`)),
-    h("div", { class: "stack-trace", tabindex: 0, role: "group", "aria-label": "Code" }, h("div", {}, numbered, values)),
+    h(
+      "div",
+      { class: "stack-trace", tabindex: 0, role: "group", "aria-label": "Code" },
+      h("div", {}, numbered, values),
+    ),
   );
 }
 

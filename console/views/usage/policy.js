@@ -52,7 +52,11 @@ export async function policyPage(signal) {
   return [
     card(
       heading(tenant === "*" ? "Default rules" : `Rules of ${tenant}`, other),
-      h("p", "pad muted", "The first rule that drops or samples an event decides. A tenant's rules come before the defaults."),
+      h(
+        "p",
+        "pad muted",
+        "The first rule that drops or samples an event decides. A tenant's rules come before the defaults.",
+      ),
       rules.element,
     ),
     card(heading("Retention", muted("Such as 30d, 1y or forever")), retention.element),
@@ -100,8 +104,12 @@ function ruleList(stored) {
     const title = h("input", { "aria-label": "Name", placeholder: "Name", value: name });
     const search = h("input", { "aria-label": "Search", class: "mono", placeholder: "level:debug", value: where });
     const value = h("input", { "aria-label": "Share or fields", value: `${sample ?? remove?.join(", ") ?? ""}` });
-    const show = () => Object.assign(value, { disabled: action.value === "drop", placeholder: VALUE_HINTS[action.value] ?? "" });
-    const action = select(ACTIONS, sample ? "sample" : remove ? "remove" : "drop", { "aria-label": "Action", onchange: show });
+    const show = () =>
+      Object.assign(value, { disabled: action.value === "drop", placeholder: VALUE_HINTS[action.value] ?? "" });
+    const action = select(ACTIONS, sample ? "sample" : remove ? "remove" : "drop", {
+      "aria-label": "Action",
+      onchange: show,
+    });
     const row = h("div", "policy-rule", title, search, action, value);
     const forget = () => readers.delete(row) && row.remove();
     row.append(button("Delete", forget, { "aria-label": `Delete the rule ${name}` }));
@@ -115,7 +123,11 @@ function ruleList(stored) {
     return title;
   }
   stored.forEach(add);
-  const more = h("div", "row", button("Add a rule", () => add({}).focus()));
+  const more = h(
+    "div",
+    "row",
+    button("Add a rule", () => add({}).focus()),
+  );
   return { element: h("div", "pad stack", list, more), read: () => [...readers.values()].map((read) => read()) };
 }
 

@@ -35,8 +35,9 @@ export default function usage(page, signal) {
   const periods = !isPolicy && tabs("days", PERIODS, signal);
   page.append(toolbar("Usage", h("div", "tabs", views), h("span", "grow"), periods), content);
   return () =>
-    content.load(["days", "defaults", "drop", "remove"].map((name) => param(name)), async (loading) =>
-      isPolicy ? (await import("./policy.js")).policyPage(loading) : figures(loading),
+    content.load(
+      ["days", "defaults", "drop", "remove"].map((name) => param(name)),
+      async (loading) => (isPolicy ? (await import("./policy.js")).policyPage(loading) : figures(loading)),
     );
 }
 

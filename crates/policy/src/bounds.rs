@@ -79,7 +79,7 @@ pub struct Layers<'a> {
 }
 
 impl<'a> Layers<'a> {
-    /// What names the tenant comes before what applies to all, and a policy before a setting.
+    /// A value for the tenant comes before one for all, and a policy before a setting.
     #[must_use]
     pub fn new(
         tenant: &str,

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use watershed_access::{Access, Caller, Refusal};
+use watershed_actors::now_us;
 use watershed_lake::Pinned;
 use watershed_memory::Purpose;
 use watershed_schema::TenantId;
@@ -18,7 +19,6 @@ use watershed_schema::proto::{
 use watershed_sourcemaps::{Bundle, Entry, Index, InvalidMap};
 
 use crate::Service;
-use crate::alerts::now_ms;
 use crate::failure::Failures;
 pub(crate) use apply::{Maps, Wanted};
 pub(crate) use cache::Cache;
@@ -70,7 +70,7 @@ impl Upload<'_> {
             entry.debug_id = map.debug_id().unwrap_or_default();
         }
         entry.hash = format!("{:032x}", xxhash_rust::xxh3::xxh3_128(&content));
-        (entry.bytes, entry.uploaded_ms) = (content.len() as u64, now_ms());
+        (entry.bytes, entry.uploaded_ms) = (content.len() as u64, now_us() / 1000);
         if !self.files.contains_key(&entry.hash) {
             self.bytes += entry.bytes;
             self.service.check_quota(self.bytes, self.entries.len())?;

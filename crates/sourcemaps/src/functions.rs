@@ -47,13 +47,17 @@ impl Lines {
             let goes_on = code.is_empty()
                 || code.starts_with([')', '}', '{']) && code.ends_with(['{', '(', '>']);
             while !goes_on && open.pop_if(|(outer, _)| *outer >= indent).is_some() {}
+            let innermost =
+                |open: &[(_, Range<u32>)]| open.last().map_or(0..0, |(_, name)| name.clone());
+            let mut own = innermost(&open);
             if let Some(name) = declared(code) {
                 open.push((indent, offset(name)..offset(&name[name.len()..])));
+                // The call that takes a function as its argument is outside of that function.
+                if !code[..(offset(name) - offset(code)) as usize].contains('(') {
+                    own = innermost(&open);
+                }
             }
-            lines.push((
-                offset(line),
-                open.last().map_or(0..0, |(_, name)| name.clone()),
-            ));
+            lines.push((offset(line), own));
         }
         Self(lines)
     }

@@ -124,7 +124,7 @@ impl Index {
         }));
         self.remove(|entry| {
             let (release, uploaded_ms) = &latest[&entry.service];
-            // Without a release, one build's uploads are told from the next by their times.
+            // Without a release, the times of uploads separate one build from the next.
             let is_latest = entry.release == *release
                 && (!release.is_empty() || uploaded_ms - entry.uploaded_ms < 3_600_000);
             entry.uploaded_ms < before_ms && !is_latest

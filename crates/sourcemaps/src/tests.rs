@@ -31,7 +31,7 @@ export const Page = ({                              //Page
   title,                                            //Page
 }: Props) => {                                      //Page
   return <a onClick={() => alert(title.x)} />;      //Page
-each(items, function add(item) {                    //add
+each(items, function add(item) {                    //
   each(item.parts, function (part) {                //add
   });                                               //add
 });                                                 //

@@ -24,7 +24,7 @@ pub const PATH: &str = "/api/{project}/envelope/";
 pub const REQUEST_BYTES_MAX: usize = 40 << 20;
 const HEADER_BYTES_MAX: usize = 64 << 10;
 
-/// What all items of an envelope share.
+/// The values that all items of an envelope share.
 struct Envelope<'a> {
     /// The name of the key.
     sender: Option<&'a str>,

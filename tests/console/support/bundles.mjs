@@ -11,7 +11,9 @@ export const run = promisify(execFile);
 const { buildSync } = createRequire(`${SENTRY}/`)("esbuild");
 
 /** Both bugs have the same message. The second release has them further down. */
-const cart = (release) => `${release === "1" ? "" : "export const tax = (sum) => sum * 1.2;\n\n"}import { each } from "lists";
+const cart = (
+  release,
+) => `${release === "1" ? "" : "export const tax = (sum) => sum * 1.2;\n\n"}import { each } from "lists";
 
 export function total(cart) {
   let sum = 0;
@@ -37,7 +39,8 @@ export function bundle(release, main, options = {}) {
     // The bugs are far into their line, as in a real bundle.
     "src/padding.js": `globalThis.padding = "${"-".repeat(300 * release)}";`,
     "src/app.js": `import "./padding.js";\nimport { BUGS } from "./cart.js";\n${main}`,
-    "src/node_modules/lists/index.js": "export function each(list, visit) {\n  for (const item of list) visit(item);\n}\n",
+    "src/node_modules/lists/index.js":
+      "export function each(list, visit) {\n  for (const item of list) visit(item);\n}\n",
     "package.json": '{"type":"module"}',
   };
   for (const [name, text] of Object.entries(files)) {
@@ -45,7 +48,16 @@ export function bundle(release, main, options = {}) {
     writeFileSync(join(cwd, name), text);
   }
   symlinkSync(SENTRY, join(cwd, "node_modules"));
-  buildSync({ absWorkingDir: cwd, entryPoints: ["src/app.js"], outdir: "dist", bundle: true, minify: true, format: "esm", sourcemap: "external", ...options });
+  buildSync({
+    absWorkingDir: cwd,
+    entryPoints: ["src/app.js"],
+    outdir: "dist",
+    bundle: true,
+    minify: true,
+    format: "esm",
+    sourcemap: "external",
+    ...options,
+  });
   return cwd;
 }
 
@@ -62,7 +74,11 @@ export const sentryVariables = (server, key) => ({
   DO_NOT_TRACK: "1",
 });
 
-export const sentryCli = (server, key, cwd, ...words) => run(join(SENTRY, ".bin/sentry-cli"), words, { cwd, env: { ...sentryVariables(server, key), PATH: process.env.PATH } });
+export const sentryCli = (server, key, cwd, ...words) =>
+  run(join(SENTRY, ".bin/sentry-cli"), words, {
+    cwd,
+    env: { ...sentryVariables(server, key), PATH: process.env.PATH },
+  });
 
 export const dsn = (server, key) => `${server.http.replace("://", `://${key}@`)}/1`;
 
@@ -75,4 +91,5 @@ export async function groupsOf(server, q, headers) {
 }
 
 /** The line of code that an occurrence shows as the one that failed. */
-export const failedLine = ({ excerpts: [{ file, line, first_line, lines }] }) => `${file}:${line} ${lines[line - first_line].trim()}`;
+export const failedLine = ({ excerpts: [{ file, line, first_line, lines }] }) =>
+  `${file}:${line} ${lines[line - first_line].trim()}`;

@@ -8,14 +8,13 @@ use std::convert::Infallible;
 
 use bytes::Bytes;
 use watershed_access::{Caller, Refusal};
-use watershed_actors::{ObjectError, ObjectKey};
+use watershed_actors::{ObjectError, ObjectKey, now_us};
 use watershed_lake::{LakeError, Pinned};
 use watershed_schema::TenantId;
 use watershed_schema::proto::Object;
 use watershed_sourcemaps::{FOLDER, Index, KIND, NAME, Pointer};
 
 use crate::Service;
-use crate::alerts::now_ms;
 use crate::failure::Failures;
 use crate::objects::{refusal, to_json};
 
@@ -154,8 +153,8 @@ impl Service {
             return Ok(BTreeSet::new());
         };
         if let Some(retention) = self.settings().source_maps.retention {
-            let before_ms =
-                now_ms().saturating_sub(retention.as_millis().try_into().unwrap_or(i64::MAX));
+            let before_ms = (now_us() / 1000)
+                .saturating_sub(retention.as_millis().try_into().unwrap_or(i64::MAX));
             for (tenant, _) in tenants() {
                 self.change_index(Failures::OWN, &tenant, |index| {
                     Ok(index.expire(before_ms) > 0)
