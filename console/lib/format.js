@@ -70,12 +70,3 @@ export function clock(ms) {
   const seconds = Math.floor(Math.max(0, ms) / 1000);
   return `${Math.floor(seconds / 60)}:${`${seconds % 60}`.padStart(2, "0")}`;
 }
-
-/** The format for the unit that the names of these fields end in, if any. @param {string[]} names */
-export function formatOf(names) {
-  if (names.every((name) => /_ms\)?$/.test(name))) return duration;
-  return names.every((name) => /(bytes|_size)\)?$/.test(name)) ? bytes : undefined;
-}
-
-/** @param {string} text */
-export const shellQuote = (text) => `'${text.replaceAll("'", "'\\''")}'`;

@@ -92,3 +92,9 @@ export function unitFormat(unit) {
   const known = UNITS.find(([code]) => code === base)?.[2];
   return times(known ?? plain, 1, (known || base === "" || base === "1" ? "" : ` ${base.slice(0, 12)}`) + per);
 }
+
+/** The format for the unit that the names of these fields end in, if any. @param {string[]} names */
+export function formatOf(names) {
+  if (names.every((name) => /_ms\)?$/.test(name))) return duration;
+  return names.every((name) => /(bytes|_size)\)?$/.test(name)) ? bytes : undefined;
+}

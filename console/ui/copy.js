@@ -17,3 +17,6 @@ export function copyButton(label, text, attributes = {}) {
   const element = button(label, copy, { class: "small", ...attributes });
   return element;
 }
+
+/** One word of a command to copy. @param {string} text */
+export const shellQuote = (text) => `'${text.replaceAll("'", "'\\''")}'`;

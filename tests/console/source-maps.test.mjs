@@ -161,11 +161,11 @@ test("a backup has the maps, old releases expire, and a map that is damaged late
   context.after(() => restored.kill());
   await restored.json("/v1/native", native("restored", "1"));
   assert.deepEqual((await groupsOf(restored, "service:restored")).lines, ["add (cart.js) 1 1"]);
-  await restored.kill("SIGTERM");
+  await restored.stop();
 
   restored = await startServer({ data_dir, sourcemaps_retention: "1s", sourcemaps_cleanup_interval: "1s" });
   await eventually(async () => assert.deepEqual([await listed(restored), files(data_dir).length], [["2 app.js"], 2]));
-  await restored.kill("SIGTERM");
+  await restored.stop();
 
   for (const file of files(data_dir)) if (readFileSync(file, "utf8").includes("mappings")) writeFileSync(file, "{");
   restored = await startServer({ data_dir });

@@ -93,7 +93,7 @@ test("a year is answered from the ledgers, without the files of past days", asyn
   const before = await total(nodes[0], "acme");
   // A node remembers the counts of the files that it has read, and a new leader examines all days.
   async function restart() {
-    await Promise.all(nodes.map((node) => node.kill("SIGTERM")));
+    await Promise.all(nodes.map((node) => node.stop()));
     nodes.splice(0, 3, ...(await Promise.all(nodes.map((node) => node.startAgain()))));
     await eventually(async () => assert.deepEqual((await nodes[0].json(`/v1/usage?from=${TODAY}`)).warnings, []));
   }

@@ -1,9 +1,10 @@
 /** @file Events, unique people or a number in events over time, optionally split by a field. */
 
 import { h } from "../../lib/dom.js";
-import { dateTime, duration, formatOf, plural } from "../../lib/format.js";
+import { dateTime, duration, plural } from "../../lib/format.js";
 import { periodSql } from "../../lib/periods.js";
 import { rangeSql } from "../../lib/time.js";
+import { formatOf } from "../../lib/units.js";
 import { param, setParams } from "../../lib/url.js";
 import { keepActions } from "../../ui/keep.js";
 import { card, stats } from "../../ui/parts.js";

@@ -1,8 +1,8 @@
 /** @file What the displays share: the names and the format of series, and the links to their events. */
-import { formatOf } from "../../lib/format.js";
+
 import { addPeriods } from "../../lib/periods.js";
 import { DAY, rangeParams } from "../../lib/time.js";
-import { ratio, unitFormat } from "../../lib/units.js";
+import { formatOf, ratio, unitFormat } from "../../lib/units.js";
 import { link } from "../../lib/url.js";
 import { namesOf } from "../metrics/graph.js";
 import { kindOf, listOf, unitOf } from "./model.js";

@@ -1,7 +1,7 @@
 /** @file What source maps and Sentry's SDKs add to an occurrence: lines of code, the raw stack trace, and breadcrumbs. */
 import { h } from "../../lib/dom.js";
-import { dateTime, shellQuote } from "../../lib/format.js";
-import { copyButton } from "../../ui/copy.js";
+import { dateTime } from "../../lib/format.js";
+import { copyButton, shellQuote } from "../../ui/copy.js";
 import { card, heading, muted } from "../../ui/parts.js";
 import { stackTrace } from "../../ui/stack.js";
 import { table } from "../../ui/table.js";

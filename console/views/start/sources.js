@@ -1,5 +1,5 @@
 /** @file One line to copy for each source. */
-import { shellQuote } from "../../lib/format.js";
+import { shellQuote } from "../../ui/copy.js";
 
 /** @param {{ http: string, grpc: string, tenant: string, needsKey: boolean }} server */
 export function sources({ http, grpc, tenant, needsKey }) {

@@ -48,7 +48,11 @@ pub fn is_path(path: &str) -> bool {
 /// # Errors
 /// [`InvalidRequest`] when the request is not an envelope.
 pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, InvalidRequest> {
-    let (mut rest, mut rows) = (request, Rows::new(SOURCE, request, context));
+    // Attachments are binary, so the whole is text only if it was saved as UTF-16.
+    let is_utf16 = matches!(request, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]);
+    let text = is_utf16.then(|| json::decoded(request)).transpose()?;
+    let mut rest = text.as_deref().map_or(request, str::as_bytes);
+    let mut rows = Rows::new(SOURCE, request, context);
     let first = header_line(&mut rest)?;
     let header = parsed_header(&first)?;
     let sent_us = header.time("sent_at").or_absent();

@@ -95,6 +95,12 @@ export async function startServer(settings = {}, env = {}) {
     return result;
   }
 
+  /** @param {NodeJS.Signals} signal */
+  async function end(signal) {
+    child.kill(signal);
+    await exited;
+  }
+
   return {
     http,
     request,
@@ -112,10 +118,8 @@ export async function startServer(settings = {}, env = {}) {
     /** @param {...string} words */
     cli: async (...words) =>
       (await promisify(execFile)(BINARY, [...words, "--endpoint", grpc], { env: { WATERSHED_KEY: key } })).stdout,
-    async kill(signal = "SIGKILL") {
-      child.kill(signal);
-      await exited;
-    },
+    kill: () => end("SIGKILL"),
+    stop: () => end("SIGTERM"),
   };
 }
 

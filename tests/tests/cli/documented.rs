@@ -94,7 +94,13 @@ fn run(script: &str) -> anyhow::Result<String> {
 /// Writes the files that the docs expect a reader to have.
 fn write_named_files(dir: &Path) -> anyhow::Result<()> {
     let tls = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
+    let page = std::fs::read_to_string(Path::new(ROOT).join("docs/policies.md"))?;
+    let policy = page.split("```").find_map(|block| block.strip_prefix("yaml"));
+    let map = r#"{"version":3,"sources":["a.js"],"names":[],"mappings":"AAAA"}"#;
+    std::fs::create_dir(dir.join("dist"))?;
     for (name, text) in [
+        ("policy.yaml", policy.unwrap_or_default().to_owned()),
+        ("dist/app.js.map", map.to_owned()),
         ("cert.pem", tls.cert.pem()),
         ("ca.pem", tls.cert.pem()),
         ("key.pem", tls.signing_key.serialize_pem()),

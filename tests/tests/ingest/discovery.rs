@@ -85,6 +85,8 @@ async fn reflection_names_every_service() {
         "watershed.v1.KeyService",
         "watershed.v1.LakeService",
         "watershed.v1.ObjectService",
+        "watershed.v1.PolicyService",
+        "watershed.v1.SourceMapService",
         "watershed.v1.QueryService",
         "watershed.v1.SubscribeService",
     ];

@@ -43,12 +43,13 @@ This port also serves the following, which is not described here:
 
 /// The routes that follow the specification of another project, and the console. `*` ends a prefix.
 #[rustfmt::skip]
-const UNDESCRIBED: [(&str, &[&str]); 9] = [
+const UNDESCRIBED: [(&str, &[&str]); 10] = [
     ("[OTLP](https://opentelemetry.io/docs/specs/otlp/)", &["/v1/traces", "/v1/metrics", "/v1/logs"]),
     ("[Segment's tracking API](https://segment.com/docs/connections/sources/catalog/libraries/server/http-api/)", &[
         "/v1/track", "/v1/identify", "/v1/page", "/v1/screen", "/v1/group", "/v1/alias", "/v1/batch", "/v1/import",
     ]),
     ("Segment's `analytics.js`", &["/v1/t", "/v1/i", "/v1/p", "/v1/s", "/v1/g", "/v1/a", "/v1/b", "/v1/projects/*"]),
+    ("[Sentry's envelopes and uploads](https://develop.sentry.dev/sdk/data-model/envelopes/)", &["/api/{project}/envelope/", "/api/0/*"]),
     ("[Prometheus remote write](https://prometheus.io/docs/specs/prw/remote_write_spec/)", &["/api/v1/write"]),
     ("[Prometheus's HTTP API](https://prometheus.io/docs/prometheus/latest/querying/api/)", &["/prometheus/*"]),
     ("[Jaeger's query API](https://www.jaegertracing.io/docs/latest/apis/)", &["/jaeger/*"]),
