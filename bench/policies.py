@@ -2,7 +2,7 @@
 
 Usage: policies.py WATERSHED [ROUNDS]
 
-No rule matches, so each is evaluated for every span, and all spans are stored. A third case removes
+No rule matches, so each is evaluated for every span, and all spans are stored. The last case removes
 an attribute of every span. Prints JSON with the medians.
 """
 
@@ -17,7 +17,7 @@ from node import print_report, serve
 
 SEARCHES = [
     *(f"service:{name} level:debug" for name in ["checkout", "cart", "search", "mail"]),
-    *(f"http_route:{route}" for route in ["/healthz", "/readyz", "/metrics", "/assets/*"]),
+    *(f"http_path:{route}" for route in ["/healthz", "/readyz", "/metrics", "/assets/*"]),
     'message:"cache miss"',
     'service:checkout message:"connection reset"',
     "event_name:heartbeat",
@@ -25,13 +25,24 @@ SEARCHES = [
     "resource_ns:development",
     "db_system:redis duration:<1ms",
     "http_status:304",
-    "attributes.shop.currency:XXX",
-    "service:checkout attributes.feature.flag:synthetic",
-    "attributes.shop.items:>100",
+    "http_method:HEAD",
+    "actor_id:monitor",
+    "service:checkout level:trace",
 ]
-RULES: list[dict[str, Any]] = [{"where": search, "drop": True} for search in SEARCHES]
-RULES += [{"where": "service:gateway", "sample": 0.1}, {"where": "service:payments", "remove": "attributes.http.request.body"}]
-CASES = {"no_rules": [], "twenty_rules": RULES, "removal_from_all": [{"remove": "attributes.shop.currency"}]}
+OF_ATTRIBUTES = ["attributes.shop.currency:XXX", "service:checkout attributes.feature.flag:synthetic", "attributes.shop.items:>100"]
+OTHERS = [{"where": "service:gateway", "sample": 0.1}, {"where": "service:payments", "remove": "attributes.http.request.body"}]
+
+
+def twenty(searches: list[str]) -> list[dict[str, Any]]:
+    return [*({"where": search, "drop": True} for search in searches), *OTHERS]
+
+
+CASES: dict[str, list[dict[str, Any]]] = {
+    "no_rules": [],
+    "twenty_on_columns": twenty(SEARCHES),
+    "twenty_with_three_on_attributes": twenty(SEARCHES[:-3] + OF_ATTRIBUTES),
+    "removal_from_all": [{"remove": "attributes.shop.currency"}],
+}
 
 
 def measure(binary: str, rules: list[dict[str, Any]]) -> float:

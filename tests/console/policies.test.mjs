@@ -80,6 +80,12 @@ test("rules drop events and remove fields, after a preview, in one tenant only",
     await assert.rejects(apply("rules", text, "--yes"), message);
 });
 
+test("a rule can name a computed column", async () => {
+  await apply("routes", "rules: [{name: health, where: 'http_route:/healthz', drop: true}]", "--yes");
+  await send("routes", ["/healthz", "/cart"].map((http_path) => event(http_path, "trace", 0, { http_path })));
+  assert.deepEqual(await names("routes"), ["/cart"]);
+});
+
 test("with one trace in ten kept, traces are whole, retries agree, and rates are within the sampling error", async () => {
   await apply("sampled", "rules: [{name: tenth, sample: 0.1}]", "--yes");
   const TRACES = 3000;

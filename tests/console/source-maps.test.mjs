@@ -153,6 +153,25 @@ test("a damaged map and one beyond the quota are refused by name", async () => {
   assert.equal((await listed(nodes[0])).length, 2);
 });
 
+test("a map of 40 MB is stored and applied, and one beyond the limit is refused", async (context) => {
+  const server = await startServer();
+  context.after(server.kill);
+  const [map, file] = [
+    JSON.parse(readFileSync(join(projects[1], "dist/app.js.map"))),
+    join(temporaryFolder(), "app.js.map"),
+  ];
+  const uploadWith = (bytes) => {
+    writeFileSync(file, JSON.stringify({ ...map, sourcesContent: map.sourcesContent.with(0, "x".repeat(bytes)) }));
+    return server.cli("sourcemaps", "upload", file);
+  };
+  await assert.rejects(uploadWith(51_000_000), /limit 50331648/);
+  await uploadWith(40_000_000);
+  await eventually(async () => {
+    await server.json("/v1/native", native("large", "1"));
+    assert.match(`${(await groupsOf(server, "service:large")).lines}`, /add \(cart.js\)/);
+  });
+});
+
 test("a backup has the maps, old releases expire, and a map that is damaged later fails no request", async (context) => {
   const [backup, data_dir] = [temporaryFolder(), temporaryFolder()];
   await nodes[0].cli("backup", backup);

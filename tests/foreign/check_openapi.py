@@ -28,6 +28,8 @@ CHECKS = [
     checks.response_headers_conformance,
     checks.response_schema_conformance,
 ]
+# This node has no provider, so they must be refused. `tests/console/sign-in.test.mjs` has their success.
+NEED_PROVIDER = {"startSignIn", "finishSignIn"}
 NDJSON, EVENTS = "application/x-ndjson", "text/event-stream"
 
 session = requests.Session()
@@ -121,11 +123,14 @@ def send_examples():
     order = {"put": 0, "app": 0, "del": 2}
     versions = {}
     for name in sorted(described, key=lambda name: order.get(name[:3], 1)):
+        if name in NEED_PROVIDER:
+            assert send(example(name)).status_code == 404
+            continue
         lacking = [one["name"] for one in described[name]["parameters"] if one.get("required") and "example" not in one]
         query = {}
         if name == "deleteRuleGroup":
             query["version"] = succeed("listRules").json()["groups"][0]["version"]
-        elif name.startswith("delete"):
+        elif name.startswith("delete") and name != "deletePolicy":
             query["version"] = versions[name.removeprefix("delete")]
         response = succeed(name, events=2, path={key: path[key] for key in lacking}, query=query)
         if name.startswith("put"):
@@ -216,7 +221,8 @@ with tempfile.TemporaryDirectory() as folder:
         send_generated(schema.find_operation_by_id(name))
 
 assert not failures, "\n\n".join(f"{key}: {text}" for key, text in failures.items())
-expected = {(name, kind) for name, one in described.items() for kind in one["responses"]["200"]["content"]}
-assert {name for name, _ in seen} == set(described)
+possible = described.keys() - NEED_PROVIDER
+expected = {(name, kind) for name in possible for kind in described[name]["responses"]["200"]["content"]}
+assert {name for name, _ in seen} == possible
 assert MODE == "short" or seen == expected, f"no success with {expected ^ seen}"
 print(sent)

@@ -12,7 +12,7 @@ use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursio
 use datafusion::common::{DFSchema, plan_err};
 use datafusion::error::DataFusionError;
 use datafusion::logical_expr::{
-    EmptyRelation, Expr, ExprSchemable as _, Filter, LogicalPlan, Operator,
+    Case, EmptyRelation, Expr, ExprSchemable as _, Filter, LogicalPlan, Operator,
 };
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::prelude::SessionContext;
@@ -87,9 +87,13 @@ impl Condition {
                 state
                     .analyzer()
                     .execute_and_check(filter, state.config_options(), |_, _| {})?;
+            let checked = filter
+                .expressions()
+                .remove(0)
+                .transform_up(coalesce_as_case)?;
             Ok(Self {
                 columns,
-                expression: state.create_physical_expr(filter.expressions().remove(0), &schema)?,
+                expression: state.create_physical_expr(checked.data, &schema)?,
                 needs: needs::of(&with_ids.data),
                 is_cheap: is_cheap(&with_ids.data)?,
                 batch_rows: batch_size::of(&filter)?.min(batch_size::WIDE_ROWS),
@@ -189,6 +193,23 @@ fn of_one_event(text: &str, session: &SessionContext) -> Result<Expr, QueryError
         }
     });
     Ok(substituted.map_err(|error| located(&error))?.data)
+}
+
+/// DataFusion computes `coalesce` only after its optimizer has done this, which conditions do not run.
+fn coalesce_as_case(part: Expr) -> datafusion::error::Result<Transformed<Expr>> {
+    Ok(match part {
+        Expr::ScalarFunction(call) if matches!(call.name(), "coalesce" | "nvl") => {
+            let mut values = call.args.into_iter().map(Box::new);
+            let last = values.next_back();
+            let branch = |value: Box<Expr>| (Box::new(Expr::IsNotNull(value.clone())), value);
+            let branches = Vec::from_iter(values.map(branch));
+            Transformed::yes(match last {
+                Some(only) if branches.is_empty() => *only,
+                last => Expr::Case(Case::new(None, branches, last)),
+            })
+        }
+        other => Transformed::no(other),
+    })
 }
 
 /// Whether it needs more than one row.
@@ -324,6 +345,22 @@ mod tests {
             "functions of ours are there, too"
         );
         assert_eq!(matching("true"), [0, 1, 2, 3]);
+        assert_eq!(
+            matching("coalesce(duration_ms, 3) = nvl(NULL, coalesce(3))"),
+            [0, 3]
+        );
+    }
+
+    #[test]
+    fn every_column_of_one_event_can_be_used() {
+        for name in computed::NAMES {
+            if computed::row::value(name).unwrap().is_some() {
+                assert_eq!(
+                    matching(&format!("{name} IS NULL OR {name} IS NOT NULL")).len(),
+                    4
+                );
+            }
+        }
     }
 
     #[test]

@@ -95,7 +95,9 @@ fn run(script: &str) -> anyhow::Result<String> {
 fn write_named_files(dir: &Path) -> anyhow::Result<()> {
     let tls = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
     let page = std::fs::read_to_string(Path::new(ROOT).join("docs/policies.md"))?;
-    let policy = page.split("```").find_map(|block| block.strip_prefix("yaml"));
+    let policy = page
+        .split("```")
+        .find_map(|block| block.strip_prefix("yaml"));
     let map = r#"{"version":3,"sources":["a.js"],"names":[],"mappings":"AAAA"}"#;
     std::fs::create_dir(dir.join("dist"))?;
     for (name, text) in [

@@ -5,6 +5,7 @@
 use std::path::Path;
 
 use tempfile::TempDir;
+use watershed_client::{SourceMapFile, UploadSourceMapsRequest};
 use watershed_test_support::assert_contains;
 use watershed_tests::cluster::Cluster;
 use watershed_tests::server::Server;
@@ -57,6 +58,32 @@ async fn panic_in_a_decoder_or_a_handler_fails_one_request() {
             "{task}"
         );
         assert_eq!(panics(&server, task), 1.0);
+    }
+}
+
+#[tokio::test]
+async fn panic_in_a_source_map_loses_no_event() {
+    let (dir, server) = start(&[]);
+    let client = server.client().await;
+    let file = SourceMapFile {
+        script: "app.js".to_owned(),
+        map: r#"{"version":3,"sources":["cart.js"],"names":[],"mappings":"AAAA"}"#.into(),
+    };
+    let upload = UploadSourceMapsRequest {
+        files: vec![file],
+        ..Default::default()
+    };
+    client.source_maps().upload(upload).await.unwrap();
+    let event =
+        br#"{"event_type": "log", "event_name": "exception", "error_stack": "at f (app.js:1:1)"}"#;
+    let send = || curl::post(&format!("{}/v1/native", server.http), &[], event).status;
+    assert_eq!(send(), 200);
+    std::fs::write(dir.path().join(tasks("leaves one stack trace")[0]), "").unwrap();
+    assert_eq!([send(), send()], [200, 200]);
+    assert_eq!(panics(&server, "source-map"), 1.0);
+    for (file, count) in [("app.js", 1), ("cart.js", 2)] {
+        let sql = format!("SELECT count(*) FROM events WHERE error_stack LIKE '%{file}%'");
+        assert_eq!(number(&client, &sql).await, count);
     }
 }
 

@@ -117,7 +117,10 @@ pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
     add(unpacked::ALERTMANAGER.name, reason, NEED_ALERTMANAGER);
     let long = [
         (unpacked::NGINX, "test(=console::long::proxy)"),
-        (unpacked::VALKEY, "test(/^console::long::desk/)"),
+        (
+            unpacked::VALKEY,
+            "test(=console::long::desk) | test(=console::long::desk_sentry)",
+        ),
         (unpacked::NODE_22, "test(=console::long::desk_sentry)"),
         (
             unpacked::JAEGER,

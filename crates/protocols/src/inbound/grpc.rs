@@ -17,10 +17,11 @@ use super::receiver::{BodyLimits, Receiver};
 use watershed_service::Refusal;
 
 const PREFIX_BYTES: usize = 5;
-/// The largest message of methods that do not ingest.
+/// The largest message of methods that neither ingest nor upload.
 const COMMAND_BYTES_MAX: usize = 4 << 20;
 const OTLP: &str = "/opentelemetry.";
 const INGEST_SERVICES: [&str; 2] = [OTLP, "/watershed.v1.IngestService/"];
+const UPLOAD: &str = "/watershed.v1.SourceMapService/UploadSourceMaps";
 /// Methods whose clients may pause between messages.
 const CLIENT_STREAMS: [&str; 4] = [
     "/PublishStream",
@@ -64,7 +65,7 @@ pub fn whole_messages(request: &mut Request, limits: Arc<BodyLimits>) -> Result<
     let retained = Retained::default();
     let reader = Box::new(Reader {
         is_stream: CLIENT_STREAMS.iter().any(|name| path.ends_with(name)),
-        bytes_max: if is_ingest {
+        bytes_max: if is_ingest || path == UPLOAD {
             limits.request_bytes_max
         } else {
             COMMAND_BYTES_MAX
