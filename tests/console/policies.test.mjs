@@ -82,7 +82,10 @@ test("rules drop events and remove fields, after a preview, in one tenant only",
 
 test("a rule can name a computed column", async () => {
   await apply("routes", "rules: [{name: health, where: 'http_route:/healthz', drop: true}]", "--yes");
-  await send("routes", ["/healthz", "/cart"].map((http_path) => event(http_path, "trace", 0, { http_path })));
+  await send(
+    "routes",
+    ["/healthz", "/cart"].map((http_path) => event(http_path, "trace", 0, { http_path })),
+  );
   assert.deepEqual(await names("routes"), ["/cart"]);
 });
 

@@ -52,6 +52,12 @@ const filesOf = (ending) =>
     .filter((name) => ending.test(name))
     .map((name) => join(lake, name));
 
+/** A node that is killed can leave files that it never committed. */
+async function dataFiles(node) {
+  const listed = await node.cli("lake", "files", "--json");
+  return filesOf(/\.parquet$/).filter((file) => listed.includes(file));
+}
+
 test("stored events equal SQL's counts in both tiers and over a fail-over, and bytes those of the files", async () => {
   for (const [at, tenant] of TENANTS.entries()) {
     const batch = events("first", 300 * (at + 1));
@@ -83,7 +89,7 @@ test("stored events equal SQL's counts in both tiers and over a fail-over, and b
   await eventually(async () => {
     const { rows } = await nodes[leader].json(`/v1/usage?${YEAR}&by=type&all_tenants=true`);
     const bytes = rows.reduce((sum, row) => sum + row.stored_bytes, 0);
-    const onDisk = filesOf(/\.parquet$/).reduce((sum, file) => sum + statSync(file).size, 0);
+    const onDisk = (await dataFiles(other)).reduce((sum, file) => sum + statSync(file).size, 0);
     assert(Math.abs(bytes / onDisk - 1) < 0.05, `${bytes} of ${onDisk}`);
   });
   await equalsSql(nodes[leader]);
@@ -98,12 +104,17 @@ test("a year is answered from the ledgers, without the files of past days", asyn
     await eventually(async () => assert.deepEqual((await nodes[0].json(`/v1/usage?from=${TODAY}`)).warnings, []));
   }
   const day = new Date(Date.now() - 2 * DAY).toISOString().slice(0, 10);
-  const past = (ending) => filesOf(ending).filter((file) => /[=/](\d{4}-\d\d(-\d\d)?)/.exec(file)[1] < day);
+  const past = (files) => files.filter((file) => /[=/](\d{4}-\d\d(-\d\d)?)/.exec(file)[1] < day);
   const recorded = () =>
-    past(/_usage\/.*json$/).flatMap((file) => JSON.parse(readFileSync(file)).stored.flatMap((part) => part.files));
+    past(filesOf(/_usage\/.*json$/)).flatMap((file) =>
+      JSON.parse(readFileSync(file)).stored.flatMap((part) => part.files),
+    );
   await restart();
-  await eventually(() => assert.equal(recorded().length, past(/\.parquet$/).length));
-  const old = past(/\.parquet$/);
+  const old = await eventually(async () => {
+    const files = past(await dataFiles(nodes[0]));
+    assert.equal(recorded().length, files.length);
+    return files;
+  });
   assert(old.length >= 6);
   await restart();
   for (const file of old) renameSync(file, `${file}.hidden`);

@@ -62,7 +62,7 @@ impl Upload<'_> {
             }
             other => other,
         };
-        let (map, _memory) = cache::decode(self.service.memory(), content.clone())
+        let (map, memory) = cache::decode(self.service.memory(), content.clone())
             .await
             .map_err(within)?;
         self.without_code += usize::from(!map.has_code());
@@ -81,6 +81,7 @@ impl Upload<'_> {
             );
         }
         entry.file.clone_from(&self.files[&entry.hash]);
+        self.service.map_cache.keep(&entry.file, map, memory);
         self.entries.push(entry);
         Ok(())
     }

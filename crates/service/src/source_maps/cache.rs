@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::FutureExt as _;
-use futures::future::{BoxFuture, Shared};
+use futures::future::{BoxFuture, Shared, ready};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use watershed_access::Refusal;
@@ -140,6 +140,21 @@ impl Cache {
             }
         });
         (slot.started, slot.loading.clone())
+    }
+
+    /// Keeps a map that its upload has decoded, so that the first errors of a release need not wait.
+    pub(super) fn keep(&self, file: &str, map: Map, memory: Reservation) {
+        let content = Content::Map(map);
+        let loading = ready(Some(Arc::new(Loaded { content, memory })));
+        let (loading, now) = (loading.boxed().shared(), Instant::now());
+        loading.clone().now_or_never();
+        let slot = Slot {
+            loading,
+            started: now,
+            used: now,
+        };
+        self.0.slots.lock().insert(file.to_owned(), slot);
+        self.evict();
     }
 
     async fn read(&self, file: &str, is_index: bool) -> Result<Loaded, Refusal> {

@@ -14,7 +14,7 @@ const ERRORS: [(u16, &str, &str); 12] = [
     (400, "Invalid", "The request is invalid, or cannot be applied in the current state."),
     (401, "Unauthenticated", "The key is missing, unknown, expired or revoked."),
     (403, "Forbidden", "The key lacks the scope or the tenant, or the origin or the host is not allowed."),
-    (404, "NotFound", "The path names something that does not exist."),
+    (404, "NotFound", "The path names something that does not exist, or that is turned off."),
     (408, "SlowBody", "The body arrived too slowly."),
     (409, "Conflict", "The stored version is not the expected one."),
     (413, "TooLarge", "The request or its result exceeds a limit. Do not repeat it unchanged."),
@@ -65,12 +65,13 @@ pub(super) fn describe(access: Access, path: &str, draft: &mut Draft<'_>) {
         let tenant = json!({ "$ref": "#/components/parameters/Tenant" });
         draft.parameter_list().push(tenant);
     }
+    let changes_policy = path.starts_with("/v1/policy") && access == Access::Admin;
     for (status, name, _) in ERRORS {
         let is_possible = match status {
             400 | 403 | 429 | 503 => true,
-            404 => path.contains('{'),
+            404 => path.contains('{') || path.starts_with("/v1/sign-in/") || changes_policy,
             408 => draft.json.get("requestBody").is_some(),
-            409 => access == Access::Edit,
+            409 => access == Access::Edit || changes_policy,
             415 => path == "/v1/sql" || path.starts_with("/v1/analytics/"),
             _ => is_protected,
         };
