@@ -15,6 +15,9 @@ use watershed_schema::{Column, NodeId, Projection, Seq, TenantId, Value};
 use watershed_usage::{Counts, Day, Key, Ledger, Tally};
 
 const CONCURRENT_DAYS: usize = 16;
+/// For more days than this, the folder of the ledgers is listed first, because most may have none.
+const UNLISTED_DAYS_MAX: usize = 62;
+const LEDGERS: &str = "_usage";
 const PIN_ATTEMPTS: usize = 20;
 const PIN_PAUSE: Duration = Duration::from_millis(100);
 
@@ -66,11 +69,19 @@ impl Sources {
                 &(*days.start()..=Day::of(now_us()).min(*days.end())),
             ));
         }
+        let shared = tables
+            .first()
+            .filter(|shared| shared.snapshot_id.is_some() && shared.keeps_ledgers());
+        let listed = match shared.filter(|_| wanted.len() > UNLISTED_DAYS_MAX) {
+            Some(shared) => Some(shared.side_files(LEDGERS).await?),
+            None => None,
+        };
         let of_day = |day: Day| {
-            let (tables, files, meters, names) = (&tables, &files, &meters, &names);
+            let (files, meters, names) = (&files, &meters, &names);
+            let is_listed = |all: &BTreeSet<String>| all.contains(&format!("{day}.json"));
+            let shared = shared.filter(|_| listed.as_ref().is_none_or(is_listed));
             let read = async move {
-                let mut ledger = match tables.first().filter(|shared| shared.snapshot_id.is_some())
-                {
+                let mut ledger = match shared {
                     Some(shared) => shared.read_ledger(day).await?,
                     None => Ledger::default(),
                 };
