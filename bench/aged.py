@@ -101,7 +101,7 @@ def retain_by_type(binary: str, folder: Path, bucket: Bucket) -> dict[str, Any]:
     (folder / "policy.yaml").write_text("retention: {trace: 335d, log: 335d}")
     counts = (
         "SELECT event_type, count(*) AS events, count(DISTINCT person_id) AS persons, "
-        "count(*) FILTER (timestamp < now() - interval '336 days') AS old FROM events GROUP BY 1 ORDER BY 1"
+        "count(*) FILTER (WHERE timestamp < now() - interval '336 days') AS old FROM events GROUP BY 1 ORDER BY 1"
     )
     with start(binary, folder, bucket, "lake.compaction=false", "query_deadline=15m") as node:
 
