@@ -109,8 +109,7 @@ def retain_by_type(binary: str, folder: Path, bucket: Bucket) -> dict[str, Any]:
             return json.loads(node.run("query", *TENANT, "--format=json", counts))
 
         report = {"before": count()}
-        with bucket.measure(node) as report["preview"]:
-            report["preview"]["output"] = node.run("policies", "apply", *TENANT, "--yes", str(folder / "policy.yaml")).decode()
+        node.run("policies", "apply", *TENANT, "--yes", str(folder / "policy.yaml"))
         for run in ["first", "second"]:
             with bucket.measure(node) as report[run]:
                 report[run]["output"] = node.run("lake", "maintain").decode().splitlines()
