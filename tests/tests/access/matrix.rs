@@ -101,6 +101,11 @@ async fn every_endpoint_with_every_kind_of_key() {
             } else {
                 expected
             };
+            // Without a policy, its deletion has the status of an unknown path.
+            if path == "/v1/policy/delete" {
+                let admin = node.client(ADMIN).with_tenant("acme").unwrap();
+                admin.policies().apply("{}").await.unwrap();
+            }
             let got = call(&node, method, path, key).await;
             if got != expected {
                 failures.push(format!("{path}, {case}: {got:?}, not {expected:?}"));
