@@ -28,24 +28,25 @@ const fn layer(
 
 const LAYERS: &[Layer] = &[
     layer("schema", &[], &["arrow-array"]),
-    layer("memory", &[], &[]),
+    layer("work", &[], &[]),
+    layer("memory", &["work"], &[]),
     layer("supervision", &[], &[]),
     layer("sample", &[], &["opentelemetry-proto"]),
     layer("visitor", &[], &[]),
     layer("grouping", &[], &[]),
     layer("traces", &[], &[]),
-    layer("pgtypes", &[], &[]),
+    layer("pgtypes", &["work"], &[]),
     layer("promql", &[], &["promql-parser"]),
     layer("panels", &["schema", "promql"], &[]),
     layer("alerts", &["schema", "panels", "promql"], &[]),
-    layer("policy", &["schema", "panels", "traces"], &[]),
-    layer("sourcemaps", &["schema", "grouping"], &[]),
-    layer("usage", &["schema"], &[]),
+    layer("policy", &["schema", "work", "panels", "traces"], &[]),
+    layer("sourcemaps", &["schema", "work", "grouping"], &[]),
+    layer("usage", &["schema", "work"], &[]),
     layer("notify", &["panels", "alerts"], &["rustls", "tokio-rustls"]),
     layer("series", &["promql"], &[]),
     layer(
         "sources",
-        &["schema", "sample", "visitor", "grouping"],
+        &["schema", "work", "sample", "visitor", "grouping"],
         &["opentelemetry-proto"],
     ),
     layer("import", &["schema", "sources", "visitor"], &["parquet"]),
@@ -81,7 +82,7 @@ const LAYERS: &[Layer] = &[
         "query",
         &[
             "schema", "memory", "lake", "catalog", "visitor", "grouping", "sources", "traces",
-            "promql", "series", "pgtypes",
+            "promql", "series", "pgtypes", "work",
         ],
         &["datafusion", "object_store", "parquet", "tonic"],
     ),
@@ -178,6 +179,7 @@ const LAYERS: &[Layer] = &[
             "policy",
             "sourcemaps",
             "usage",
+            "work",
         ],
         &[],
     ),
@@ -277,7 +279,7 @@ const FOR_TESTS: &[(&str, &str)] = &[
 ];
 
 /// Pure crates: no disk, no network in their manifests, no clock in their code.
-const PURE: &[&str] = &["schema", "sources"];
+const PURE: &[&str] = &["schema", "work", "sources"];
 const IMPURE: &[&str] = &["tokio", "rusqlite", "tonic", "object_store"];
 const CLOCKS: &[&str] = &["Utc::now", "Local::now", "SystemTime", "Instant"];
 

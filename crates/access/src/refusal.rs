@@ -137,7 +137,9 @@ impl From<Exhausted> for Refusal {
 impl From<Exceeded> for Refusal {
     fn from(exceeded: Exceeded) -> Self {
         match exceeded {
-            Exceeded::Deadline(_) | Exceeded::Cancelled => Self::Deadline(exceeded.to_string()),
+            Exceeded::Deadline(_) | Exceeded::Cpu(_) | Exceeded::Cancelled => {
+                Self::Deadline(exceeded.to_string())
+            }
             Exceeded::Memory(_) => Self::Precondition(exceeded.to_string()),
             Exceeded::Budget(exhausted) => exhausted.into(),
         }

@@ -67,23 +67,23 @@ impl Budget {
     /// # Errors
     /// [`Busy`] when they do not fit.
     pub fn admit(&self, bytes: usize) -> Result<Permit, Busy> {
-        self.claim(0, bytes)?;
-        Ok(Permit {
-            budget: self.clone(),
-            bytes,
-            memory: None,
-        })
+        self.claim(bytes, 0)
     }
 
-    /// Like [`Self::admit`], but waits up to `wait` for other requests to finish.
+    /// Like [`Self::admit`], but leaves `spare_bytes` free, and waits up to `wait` for other requests to finish.
     ///
     /// # Errors
     /// [`Busy`] when the bytes still do not fit.
-    pub async fn admit_within(&self, bytes: usize, wait: Duration) -> Result<Permit, Busy> {
+    pub async fn admit_within(
+        &self,
+        bytes: usize,
+        spare_bytes: usize,
+        wait: Duration,
+    ) -> Result<Permit, Busy> {
         let deadline = Instant::now() + wait;
         loop {
             let released = self.inner.released.notified();
-            match self.admit(bytes) {
+            match self.claim(bytes, spare_bytes) {
                 Err(_) if Instant::now() < deadline => {}
                 decided => return decided,
             }
@@ -91,20 +91,25 @@ impl Budget {
         }
     }
 
-    /// Claims `more` for a request that has `mine` already.
-    fn claim(&self, mine: usize, more: usize) -> Result<(), Busy> {
+    fn claim(&self, bytes: usize, spare_bytes: usize) -> Result<Permit, Busy> {
         let bytes_max = self.inner.bytes_max;
         let fits = |used: usize| {
-            (used == mine || used.saturating_add(more) <= bytes_max).then_some(used + more)
+            (used == 0 || used.saturating_add(bytes + spare_bytes) <= bytes_max)
+                .then_some(used + bytes)
         };
         let claimed = self
             .inner
             .used
             .fetch_update(Ordering::AcqRel, Ordering::Acquire, fits);
-        claimed.map(drop).map_err(|used| Busy {
+        claimed.map_err(|used| Busy {
             used,
             bytes_max,
             retry_after: self.retry_after(),
+        })?;
+        Ok(Permit {
+            budget: self.clone(),
+            bytes,
+            memory: None,
         })
     }
 
@@ -140,17 +145,6 @@ impl Permit {
         self.memory = Some(memory);
         self
     }
-
-    /// Claims so many bytes in all, for a request that has grown. Alone it is admitted, whatever its size.
-    ///
-    /// # Errors
-    /// [`Busy`] when they do not fit; what was claimed before stays claimed.
-    pub fn grow_to(&mut self, bytes: usize) -> Result<(), Busy> {
-        let more = bytes.saturating_sub(self.bytes);
-        self.budget.claim(self.bytes, more)?;
-        self.bytes += more;
-        Ok(())
-    }
 }
 
 impl Drop for Permit {
@@ -183,21 +177,14 @@ mod tests {
         let _second = budget.admit(60).expect("fits again");
     }
 
-    #[test]
-    fn a_request_that_unfolds_claims_what_it_became() {
+    #[tokio::test]
+    async fn spare_bytes_are_left_to_other_requests() {
         let budget = Budget::new(100);
-        let (mut small, other) = (
-            budget.admit(10).expect("fits"),
-            budget.admit(50).expect("fits"),
-        );
-        small.grow_to(5).expect("smaller is no growth");
-        small.grow_to(50).expect("fits");
-        assert_eq!(small.grow_to(51).expect_err("does not fit").used, 100);
-        drop(other);
-        small.grow_to(500).expect("nothing else is in flight");
-        assert_eq!(budget.used(), 500);
-        drop(small);
-        assert_eq!(budget.used(), 0);
+        let admit = |bytes| budget.admit_within(bytes, 10, Duration::ZERO);
+        let _first = admit(50).await.expect("fits");
+        assert_eq!(admit(41).await.expect_err("does not fit").used, 50);
+        let _second = admit(40).await.expect("fits");
+        let _other = budget.admit(10).expect("fits");
     }
 
     #[test]

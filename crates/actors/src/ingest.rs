@@ -1,17 +1,24 @@
-//! Ingest actors: as many as cores, each decodes one request at a time and hands the batch on.
+//! Ingest actors: each decodes one request at a time, in the request's scope, and hands the batches on.
 //!
-//! Decoding is the one part of an append that burns CPU before anything is known of the batch; a fixed number of
-//! decoders keeps a flood of requests from starving readers and consensus. Commits are not waited for here.
+//! They compute on threads of their own, so a slow job delays neither Raft nor health checks. Only an idle actor
+//! gets a job. Commits are not waited for here.
+
+mod turns;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
+use parking_lot::Mutex;
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef};
 use tokio::sync::oneshot;
+use watershed_memory::request::{Exceeded, Scope};
 use watershed_schema::EventBatch;
 
 use crate::shards::Shards;
 use crate::{AppendError, Appended, Permit};
+pub use turns::Sender;
+
+/// The actors for senders that arrive while all cores decode for others.
+const SPARE_ACTORS: usize = 8;
 
 /// The result of decoding and appending a request.
 #[derive(Debug)]
@@ -33,109 +40,152 @@ pub enum IngestError {
     /// The decoder panicked, and would on any other node.
     #[error("the request could not be decoded; the node's log has the cause")]
     Panicked,
+    /// The decoder was interrupted.
+    #[error(transparent)]
+    Exceeded(Exceeded),
 }
 
-type Work = Box<dyn FnOnce(Shards) + Send>;
-
-pub(crate) struct Job(Work);
+pub(crate) struct Job {
+    sender: Sender,
+    work: Box<dyn FnOnce() + Send>,
+}
 
 impl ractor::Message for Job {}
 
-struct IngestActor;
+/// `None` once the actors have stopped.
+type Turns = Arc<Mutex<Option<turns::Turns<ActorRef<Job>, Job>>>>;
+
+struct IngestActor(Turns);
 
 impl Actor for IngestActor {
     type Msg = Job;
-    type State = Shards;
-    type Arguments = Shards;
+    type State = ();
+    type Arguments = ();
 
-    async fn pre_start(
-        &self,
-        _: ActorRef<Job>,
-        shards: Shards,
-    ) -> Result<Shards, ActorProcessingErr> {
-        Ok(shards)
+    async fn pre_start(&self, myself: ActorRef<Job>, (): ()) -> Result<(), ActorProcessingErr> {
+        if let Some(turns) = &mut *self.0.lock() {
+            turns.add_idle(myself);
+        }
+        Ok(())
     }
 
     async fn handle(
         &self,
-        _: ActorRef<Job>,
-        Job(work): Job,
-        shards: &mut Shards,
+        myself: ActorRef<Job>,
+        first: Job,
+        (): &mut (),
     ) -> Result<(), ActorProcessingErr> {
-        work(shards.clone());
-        Ok(())
+        let turns = Arc::clone(&self.0);
+        let working = tokio::task::spawn_blocking(move || {
+            let mut next = Some(first);
+            while let Some(Job { sender, work }) = next.take() {
+                work();
+                if let Some(turns) = &mut *turns.lock() {
+                    next = turns.finish(&sender);
+                    if next.is_none() {
+                        turns.add_idle(myself.clone());
+                    }
+                }
+            }
+        });
+        Ok(working.await?)
     }
 }
 
 /// The ingest actors of a node.
 pub(crate) struct Ingest {
     actors: Vec<ActorRef<Job>>,
-    next: AtomicUsize,
+    turns: Turns,
+    shards: Shards,
 }
 
 impl Ingest {
     pub(crate) async fn start(
-        count: usize,
+        cores: usize,
         shards: &Shards,
         supervisor: &ActorCell,
     ) -> Result<Self, ractor::SpawnErr> {
+        let turns = Arc::new(Mutex::new(Some(turns::Turns::new(cores))));
         let mut actors = Vec::new();
-        for _ in 0..count.max(1) {
-            actors.push(
-                IngestActor::spawn_linked(None, IngestActor, shards.clone(), supervisor.clone())
-                    .await?
-                    .0,
-            );
+        for _ in 0..cores + SPARE_ACTORS {
+            let actor = IngestActor(Arc::clone(&turns));
+            let spawned = IngestActor::spawn_linked(None, actor, (), supervisor.clone());
+            actors.push(spawned.await?.0);
         }
         Ok(Self {
             actors,
-            next: AtomicUsize::new(0),
+            turns,
+            shards: shards.clone(),
         })
     }
 
-    /// Decodes on an ingest actor, then appends.
+    pub(crate) fn is_backlogged(&self, sender: &Sender) -> bool {
+        (self.turns.lock().as_ref()).is_some_and(|turns| turns.is_backlogged(sender))
+    }
+
+    /// Decodes on an ingest actor, then appends. Both go on if the result is dropped.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
+        sender: Sender,
+        scope: Scope,
         decode: impl FnOnce() -> (T, Vec<EventBatch>) + Send + 'static,
         permit: Permit,
     ) -> Result<Ingested<T>, IngestError> {
-        let (sender, received) = oneshot::channel();
-        let work: Work = Box::new(move |shards| {
-            let Ok((output, batches)) = watershed_supervision::isolate("decoder", decode) else {
-                return drop(sender.send(Err(IngestError::Panicked)));
-            };
+        let (reply, received) = oneshot::channel();
+        let shards = self.shards.clone();
+        let work = Box::new(move || {
+            let (output, batches) =
+                match watershed_supervision::isolate("decoder", || scope.run(decode)) {
+                    Ok(Ok(decoded)) => decoded,
+                    Ok(Err(limit)) => return drop(reply.send(Err(IngestError::Exceeded(limit)))),
+                    Err(_panic) => return drop(reply.send(Err(IngestError::Panicked))),
+                };
             tokio::spawn(async move {
-                let (permit, mut appended, mut error) =
-                    (Arc::new(permit), Appended::default(), None);
-                for batch in batches {
-                    match shards.append(batch, Arc::clone(&permit)).await {
-                        Ok(done) => {
-                            appended.events += done.events;
-                            appended.duplicates += done.duplicates;
-                        }
-                        Err(failed) => {
-                            error = Some(failed);
-                            break;
-                        }
-                    }
-                }
-                drop(permit);
-                drop(sender.send(Ok(Ingested {
+                let (appended, error) = append(&shards, batches, permit).await;
+                drop(scope);
+                drop(reply.send(Ok(Ingested {
                     output,
                     appended,
                     error,
                 })));
             });
         });
-        let turn = self.next.fetch_add(1, Ordering::Relaxed) % self.actors.len();
-        // A job that cannot be sent is dropped with its sender.
-        drop(self.actors[turn].cast(Job(work)));
+        self.submit(Job { sender, work });
         received.await.unwrap_or(Err(IngestError::Stopping))
+    }
+
+    /// A job that cannot run is dropped, and its reply with it.
+    fn submit(&self, job: Job) {
+        let sender = job.sender.clone();
+        let started = (self.turns.lock().as_mut()).and_then(|turns| turns.arrive(&sender, job));
+        if started.is_some_and(|(actor, job)| actor.cast(job).is_err()) {
+            *self.turns.lock() = None;
+        }
     }
 
     pub(crate) async fn stop(&self) {
         for actor in &self.actors {
             crate::supervisor::join(actor).await;
         }
+        *self.turns.lock() = None;
     }
+}
+
+/// Appends batches until one fails.
+async fn append(
+    shards: &Shards,
+    batches: Vec<EventBatch>,
+    permit: Permit,
+) -> (Appended, Option<AppendError>) {
+    let (permit, mut appended) = (Arc::new(permit), Appended::default());
+    for batch in batches {
+        match shards.append(batch, Arc::clone(&permit)).await {
+            Ok(done) => {
+                appended.events += done.events;
+                appended.duplicates += done.duplicates;
+            }
+            Err(error) => return (appended, Some(error)),
+        }
+    }
+    (appended, None)
 }

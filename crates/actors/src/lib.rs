@@ -52,7 +52,7 @@ pub use clock::now_us;
 pub use error::{GatewayError, OperatorError, StartError};
 pub use gateway::Gateway;
 pub use health::{GroupHealth, Health, ReplicaHealth};
-pub use ingest::{IngestError, Ingested};
+pub use ingest::{IngestError, Ingested, Sender};
 pub use key_log::KeyLog;
 pub use node::{Membership, Node};
 pub use objects::{ObjectError, ObjectKey, ObjectLog};

@@ -9,6 +9,7 @@ use std::time::Duration;
 use ractor::{Actor as _, ActorRef};
 use watershed_cluster::{ControlView, Pulse, Routing};
 use watershed_lake::Lake;
+use watershed_memory::request::Scope;
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{FoundCluster, JoinNode};
 use watershed_schema::{EventBatch, NodeId, TenantId};
@@ -17,7 +18,7 @@ use crate::archive::ArchiverHandle;
 use crate::control::ControlHandle;
 use crate::control_log::ControlLog;
 use crate::controller::Controller;
-use crate::ingest::{Ingest, IngestError, Ingested};
+use crate::ingest::{Ingest, IngestError, Ingested, Sender};
 use crate::objects::ObjectLog;
 use crate::opening::Opening;
 use crate::operator::Operator;
@@ -327,16 +328,24 @@ impl Node {
         self.inner.shards.append(batch, Arc::new(permit)).await
     }
 
-    /// Decodes a request on an ingest actor and appends what comes of it.
+    /// Decodes a request on an ingest actor, within the limits of `scope`, and appends what comes of it.
     ///
     /// # Errors
     /// [`IngestError`] when nothing was appended.
     pub async fn ingest<T: Send + 'static>(
         &self,
+        sender: Sender,
+        scope: Scope,
         decode: impl FnOnce() -> (T, Vec<EventBatch>) + Send + 'static,
         permit: Permit,
     ) -> Result<Ingested<T>, IngestError> {
-        self.inner.ingest.run(decode, permit).await
+        self.inner.ingest.run(sender, scope, decode, permit).await
+    }
+
+    /// Whether requests of a sender are waiting for an ingest actor.
+    #[must_use]
+    pub fn is_backlogged(&self, sender: &Sender) -> bool {
+        self.inner.ingest.is_backlogged(sender)
     }
 
     /// A stream of a tenant's events in the shards of `course`.

@@ -24,7 +24,7 @@ pub struct Settings {
     pub high_volume: Vec<TenantId>,
     /// The rate at which a tenant gets more shards.
     pub threshold: Threshold,
-    /// Requests that are decoded at a time.
+    /// Requests that are decoded at a time, besides the first of each other sender.
     pub ingest_actors: usize,
     /// Minimum time for which archived events stay hot.
     pub hot_retention: Duration,

@@ -6,6 +6,7 @@
 //! ones, so that a few big uploads or replays do not delay ordinary requests and live streams.
 
 mod budget;
+mod cpu;
 mod exhausted;
 mod meter;
 mod purpose;
@@ -14,6 +15,6 @@ mod system;
 
 pub use budget::{BRIEF_WAIT, MemoryBudget, Reservation, STALLED_AFTER};
 pub use exhausted::Exhausted;
-pub use meter::count_allocation;
+pub use meter::{count_allocation, unreserved_bytes};
 pub use purpose::Purpose;
 pub use system::process_limit_bytes;

@@ -10,17 +10,24 @@ thread_local! {
 
 /// Counts an allocation, or with a negative size a release. It allocates nothing itself.
 pub fn count_allocation(bytes: isize) {
+    watershed_work::count(bytes.max(0).cast_unsigned());
+    add(bytes);
+}
+
+fn add(bytes: isize) {
     UNRESERVED.set(UNRESERVED.get().wrapping_add(bytes));
 }
 
 pub(crate) fn reserved(bytes: usize) {
-    count_allocation(bytes.cast_signed().wrapping_neg());
+    add(bytes.cast_signed().wrapping_neg());
 }
 
 pub(crate) fn released(bytes: usize) {
-    count_allocation(bytes.cast_signed());
+    add(bytes.cast_signed());
 }
 
-pub(crate) fn read() -> isize {
+/// The current value.
+#[must_use]
+pub fn unreserved_bytes() -> isize {
     UNRESERVED.get()
 }

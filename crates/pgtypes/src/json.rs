@@ -5,12 +5,15 @@ use std::collections::BTreeMap;
 use std::fmt::{self, Write as _};
 
 use serde_json::value::RawValue;
+use watershed_work::{ITEM_STEPS, spend};
 
 use crate::Numeric;
 use crate::error::{Result, fail, invalid};
 
 const DEPTH_MAX: usize = 64;
 const TEXT_BYTES_MAX: usize = 4 << 20;
+/// The bytes that the steps of one path read. Each reads all of the value that it enters.
+const PATH_BYTES_MAX: usize = 16 * TEXT_BYTES_MAX;
 /// The digits that exponents may add to a document.
 const ADDED_DIGITS_MAX: usize = 4 << 10;
 
@@ -35,6 +38,7 @@ fn read<'a, T: serde::Deserialize<'a>>(text: &'a str) -> Result<T> {
             text.len()
         ));
     }
+    spend(text.len());
     let expected = "JSON, in which a string has double quotes; ->> gives a text";
     serde_json::from_str(text)
         .ok()
@@ -81,11 +85,17 @@ pub(crate) fn at_path<'a, 'p>(
     json: &'a str,
     path: impl Iterator<Item = Option<&'p str>>,
 ) -> Result<Option<&'a str>> {
-    let mut value = checked(json).ok();
+    let (mut value, mut bytes) = (checked(json).ok(), 0);
     for key in path {
         let Some((json, key)) = value.zip(key) else {
             return Ok(None);
         };
+        bytes += json.len();
+        if bytes > PATH_BYTES_MAX {
+            return fail(format!(
+                "too complex: the steps of a JSON path read more than {PATH_BYTES_MAX} bytes"
+            ));
+        }
         value = match json.starts_with('[') {
             true => key
                 .trim_ascii_start()
@@ -180,6 +190,7 @@ impl Json {
     /// The operator `@>`. `steps` limits the comparisons.
     pub(crate) fn contains(&self, part: &Self, is_top: bool, steps: &mut usize) -> Option<bool> {
         *steps = steps.checked_sub(1)?;
+        spend(ITEM_STEPS);
         let mut any = |all: &[Self], part| {
             all.iter().try_fold(false, |found, one| {
                 Some(found || one.contains(part, false, steps)?)

@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** a function returns the value of PostgreSQL 15 with the locale `C.UTF-8`, or an error.
 //! `docs/decisions/postgres-expressions.md` gives the reasons. The crate plans nothing.
+//! It counts its work with `watershed_work::spend`, so that its caller can limit and cancel a call.
 
 pub mod array_literal;
 mod casts;
@@ -21,6 +22,6 @@ pub mod zone;
 pub use error::Error;
 pub use numeric::Numeric;
 pub use overloads::Function;
-pub use row::Session;
+pub use regexes::{QUICK_POSITIONS_MAX, ROW_STEPS_MAX, positions};
 pub use time_zone::TimeZone;
 pub use types::{Type, element_oid, type_oid};

@@ -8,9 +8,9 @@ use arrow::array::{Array as _, ArrayRef, AsArray as _, ListArray};
 use arrow::datatypes::{DataType, Field};
 
 use crate::error::{Result, fail};
-use crate::row::{self, Body, Session};
+use crate::row::{self, Body};
 use crate::types::PLAIN;
-use crate::{Type, casts, functions};
+use crate::{TimeZone, Type, casts, functions};
 
 /// In a signature, such a name means each of its types in turn.
 const FAMILIES: [(&str, &[&str]); 4] = [
@@ -116,6 +116,11 @@ impl Function {
         &TABLE.all[usize::from(self.0)]
     }
 
+    /// All functions, operators and casts.
+    pub fn all() -> impl Iterator<Item = Self> {
+        (0..).map(Self).take(TABLE.all.len())
+    }
+
     /// Whether any function or operator has this name.
     #[must_use]
     pub fn exists(name: &str) -> bool {
@@ -203,7 +208,7 @@ impl Function {
     ///
     /// # Errors
     /// Where PostgreSQL fails, and beyond the limits of our types.
-    pub fn call(self, arguments: &[ArrayRef], session: Session) -> Result<ArrayRef> {
+    pub fn call(self, arguments: &[ArrayRef], zone: TimeZone) -> Result<ArrayRef> {
         let Overload {
             name,
             arguments: types,
@@ -214,7 +219,7 @@ impl Function {
             return fail(format!("{name} cannot be called with these arguments"));
         };
         let (CAST, [Type::Array(from)], Type::Array(to)) = (*name, &types[..], result) else {
-            return row::apply(body, (types, *result), arguments, session);
+            return row::apply(body, (types, *result), arguments, zone);
         };
         let item = match arguments[0].data_type() {
             DataType::List(item) | DataType::LargeList(item) | DataType::FixedSizeList(item, _) => {
@@ -228,7 +233,7 @@ impl Function {
         let ends =
             [0, lists.len()].map(|at| usize::try_from(lists.value_offsets()[at]).unwrap_or(0));
         let elements = [lists.values().slice(ends[0], ends[1] - ends[0])];
-        let elements = row::apply(body, (&[**from], **to), &elements, session)?;
+        let elements = row::apply(body, (&[**from], **to), &elements, zone)?;
         let item = Arc::new(Field::new_list_field(to.arrow(), true));
         let offsets = arrow::buffer::OffsetBuffer::from_lengths(lists.offsets().lengths());
         Ok(Arc::new(ListArray::try_new(

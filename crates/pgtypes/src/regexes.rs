@@ -3,13 +3,40 @@
 //! PostgreSQL takes the longest match, or the shortest if the first quantifier is lazy. The library
 //! takes the first in the order of the pattern. A text for which they differ is refused.
 
+use regex_automata::nfa::thompson::{self, WhichCaptures};
 use regex_automata::util::captures::Captures;
 use regex_automata::{Anchored, Input, MatchKind, meta};
+use regex_syntax::hir::{Hir, HirKind};
+use watershed_work::spend;
 
 use crate::error::{Error, Result, fail};
 
 const COMPILED_BYTES_MAX: usize = 4 << 20;
 const PATTERN_BYTES_MAX: usize = 32 << 10;
+/// The memory in which a search keeps the bounds of each group for each state.
+const GROUP_BYTES_MAX: usize = 32 << 20;
+/// Copying the bounds of so many groups takes about as long as a step.
+const GROUPS_PER_STEP: usize = 16;
+/// Up to this many [`positions`], all states of the engine fit into its cache.
+pub const QUICK_POSITIONS_MAX: usize = 12;
+/// With more, this is the most for their product with the bytes of a text. A search cannot be interrupted.
+pub const ROW_STEPS_MAX: usize = 1 << 27;
+
+/// The wildcards and character classes on the longest path through a pattern. In the worst case,
+/// the engine takes so many steps for each byte.
+#[must_use]
+pub fn positions(regex: &Hir) -> usize {
+    let parts = regex.kind().subs().iter().map(positions);
+    match regex.kind() {
+        HirKind::Class(_) => 1,
+        HirKind::Alternation(_) => parts.max().unwrap_or(0).saturating_add(1),
+        HirKind::Repetition(repeated) => {
+            let times = repeated.max.unwrap_or(repeated.min).max(1);
+            parts.sum::<usize>().max(1).saturating_mul(times as usize)
+        }
+        _ => parts.fold(0, usize::saturating_add),
+    }
+}
 
 /// Adds what a backslash and `next` mean. Returns whether that is supported.
 fn escape(next: char, is_in_class: bool, out: &mut String) -> bool {
@@ -142,35 +169,64 @@ pub(crate) struct Regex {
     /// It finds the ends of all matches.
     all: meta::Regex,
     is_lazy: bool,
+    /// For each byte of a text, at most.
+    steps: usize,
 }
 
 impl Regex {
     fn new(pattern: &str, flags: &str) -> Result<Self> {
         let (translated, is_lazy) = translate(pattern, flags)?;
-        let build = |kind| {
+        let refused = || {
+            Error(format!(
+                "the regular expression '{pattern:.60}' is not valid, or too large"
+            ))
+        };
+        let regex = regex_syntax::parse(&translated).ok().ok_or_else(refused)?;
+        let groups = regex.properties().explicit_captures_len();
+        if groups > 0 {
+            let config = thompson::Config::new().nfa_size_limit(Some(COMPILED_BYTES_MAX));
+            let built = thompson::Compiler::new()
+                .configure(config)
+                .build_from_hir(&regex);
+            let states = built.ok().ok_or_else(refused)?.states().len();
+            // Two sets of states, with two bounds for each group.
+            let bytes = 4 * size_of::<usize>() * states * (groups + 1);
+            if bytes > GROUP_BYTES_MAX {
+                return fail(format!(
+                    "too complex: the {groups} groups of the regular expression '{pattern:.60}' need {bytes} bytes, limit {GROUP_BYTES_MAX}; write (?: for groups that are not used"
+                ));
+            }
+        }
+        let build = |kind, captures| {
             let config = meta::Config::new()
                 .match_kind(kind)
+                .which_captures(captures)
                 .nfa_size_limit(Some(COMPILED_BYTES_MAX));
             let built = meta::Builder::new()
                 .configure(config)
-                .build(&translated)
-                .ok();
-            built.ok_or_else(|| {
-                Error(format!(
-                    "the regular expression '{pattern:.60}' is not valid, or too large"
-                ))
-            })
+                .build_from_hir(&regex);
+            built.ok().ok_or_else(refused)
         };
         Ok(Self {
             source: (pattern.to_owned(), flags.to_owned()),
-            first: build(MatchKind::LeftmostFirst)?,
-            all: build(MatchKind::All)?,
+            first: build(MatchKind::LeftmostFirst, WhichCaptures::All)?,
+            all: build(MatchKind::All, WhichCaptures::Implicit)?,
             is_lazy,
+            steps: (positions(&regex).max(1)).saturating_mul(1 + groups / GROUPS_PER_STEP),
         })
     }
 
     /// The next match that starts at `from` or later.
     fn find(&self, text: &str, from: usize) -> Result<Option<Captures>> {
+        let steps = self.steps.saturating_mul(text.len() - from);
+        if self.steps > QUICK_POSITIONS_MAX && steps > ROW_STEPS_MAX {
+            return fail(format!(
+                "too complex: the regular expression '{:.60}' may take {steps} steps for a text of {} bytes, limit {ROW_STEPS_MAX}",
+                self.source.0,
+                text.len()
+            ));
+        }
+        spend(steps);
         let mut found = self.first.create_captures();
         self.first
             .search_captures(&Input::new(text).range(from..), &mut found);

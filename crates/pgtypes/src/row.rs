@@ -12,6 +12,7 @@ use arrow::buffer::{NullBuffer, OffsetBuffer, ScalarBuffer};
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{DataType, Field, Float64Type, Int64Type, i256};
 use regex_automata::util::captures::Captures;
+use watershed_work::{ITEM_STEPS, spend};
 
 use crate::error::{Error, Result, fail, out_of_range};
 use crate::regexes::{self, Regex};
@@ -19,18 +20,6 @@ use crate::time::{self, Interval};
 use crate::types::SUMMAND_SCALE;
 use crate::zone::Zone;
 use crate::{Numeric, TimeZone, Type};
-
-/// The rows between two checks for cancellation.
-const CHECKED_ROWS: usize = 64;
-
-/// The surroundings of a call.
-#[derive(Clone, Copy)]
-pub struct Session {
-    /// The setting `TimeZone`.
-    pub zone: TimeZone,
-    /// Whether to stop.
-    pub is_cancelled: fn() -> bool,
-}
 
 /// The result for one row. Dates are days, and times are microseconds.
 pub(crate) enum Value<'a> {
@@ -140,6 +129,12 @@ impl Column {
     }
 }
 
+/// Counts each reading of a value as work.
+pub(crate) fn spent<T: AsRef<[u8]> + ?Sized>(value: &T) -> &T {
+    spend(1 + value.as_ref().len());
+    value
+}
+
 /// The arguments of one call.
 pub(crate) struct Row<'a> {
     columns: &'a [Column],
@@ -171,7 +166,7 @@ impl<'a> Row<'a> {
 
     pub(crate) fn text(&self, index: usize) -> &'a str {
         let (column, row) = self.at(index);
-        column.texts.value(row)
+        spent(column.texts.value(row))
     }
 
     /// The empty text if there is no such argument.
@@ -185,7 +180,7 @@ impl<'a> Row<'a> {
 
     pub(crate) fn bytes(&self, index: usize) -> &'a [u8] {
         let (column, row) = self.at(index);
-        column.values.as_binary::<i32>().value(row)
+        spent(column.values.as_binary::<i32>().value(row))
     }
 
     /// The bytes of a numeric, unless it is a decimal of Arrow.
@@ -215,7 +210,7 @@ impl<'a> Row<'a> {
         let lists = column.values.as_list::<i32>();
         let (texts, offsets) = (lists.values().as_string::<i32>(), lists.value_offsets());
         let places = (offsets[row]..offsets[row + 1]).filter_map(|at| usize::try_from(at).ok());
-        places.map(|at| texts.is_valid(at).then(|| texts.value(at)))
+        places.map(|at| texts.is_valid(at).then(|| spent(texts.value(at))))
     }
 
     /// The zone that a text names.
@@ -269,7 +264,7 @@ pub(crate) fn apply(
     body: Body,
     (types, result): (&[Type], Type),
     arguments: &[ArrayRef],
-    session: Session,
+    zone: TimeZone,
 ) -> Result<ArrayRef> {
     let columns = arguments
         .iter()
@@ -288,16 +283,14 @@ pub(crate) fn apply(
         row: 0,
         types,
         result,
-        zone: session.zone.0,
+        zone: zone.0,
         format: RefCell::default(),
         regex: RefCell::default(),
         named_zone: RefCell::default(),
     };
     let mut values = Vec::with_capacity(rows);
     for row in 0..rows {
-        if row % CHECKED_ROWS == 0 && (session.is_cancelled)() {
-            return fail("the query was cancelled");
-        }
+        spend(ITEM_STEPS);
         call.row = row;
         let has_null = nullable
             .iter()

@@ -7,6 +7,7 @@ use watershed_schema::wire::Malformed;
 use watershed_schema::{
     BatchBuilder, BatchError, Column, EventBatch, EventWriter, Projection, Row, Value,
 };
+use watershed_work::{ITEM_STEPS, spend};
 
 use crate::field::without;
 use crate::{Action, sampling};
@@ -48,6 +49,7 @@ impl<'a> Fates<'a> {
     /// Adds the next rule, with the indexes of the events that match it.
     pub fn add(&mut self, action: &'a Action, matches: impl Iterator<Item = usize>) {
         for at in matches {
+            spend(ITEM_STEPS);
             let fate = &mut self.rows[at];
             match action {
                 Action::Remove(_) => fate.removals |= 1 << self.actions.len(),
@@ -89,6 +91,7 @@ impl<'a> Fates<'a> {
         let (mut known, mut failed) = (HashMap::new(), None);
         for at in kept {
             let (row, fate) = (self.batch.row(at), self.rows[at]);
+            spend(row.own.len());
             let mut copy = |part, skipped, to: &mut EventWriter<'_>| {
                 failed = self
                     .copy(part, &all, fate.removals, skipped, to)
@@ -118,6 +121,7 @@ impl<'a> Fates<'a> {
         let (mut paths, mut left) = (Vec::new(), removals);
         while left != 0 {
             if let Action::Remove(fields) = self.actions[left.trailing_zeros() as usize] {
+                spend(fields.len());
                 for field in fields.iter().filter(|field| field.column == column) {
                     paths.push(field.path.as_deref()?);
                 }
@@ -171,7 +175,10 @@ fn copy_without(
 ) -> Result<(), Malformed> {
     // Without escapes, a document that has a path has its last part.
     let may_have = |bytes: &[u8]| {
-        let has = |part: &str| memchr::memmem::find(bytes, part.as_bytes()).is_some();
+        let has = |part: &str| {
+            spend(bytes.len());
+            memchr::memmem::find(bytes, part.as_bytes()).is_some()
+        };
         !paths.is_empty()
             && (has("\\")
                 || paths

@@ -7,6 +7,7 @@ use serde_json::value::RawValue;
 use watershed_panels::{Invalid, at_most, invalid};
 use watershed_schema::payload::quote;
 use watershed_schema::{Column, Kind};
+use watershed_work::spend;
 
 /// It also limits the depth of the recursion.
 const NAME_BYTES_MAX: usize = 200;
@@ -60,6 +61,7 @@ impl<'de> Visitor<'de> for Members<'de> {
 
     fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
         while let Some((key, value)) = map.next_entry::<String, &RawValue>()? {
+            spend(key.len() + value.get().len());
             self.0.push((key, value.get()));
         }
         Ok(self)
@@ -86,6 +88,7 @@ pub(crate) fn without(json: &str, paths: &[&str]) -> Option<String> {
     let Members(members) = serde_json::from_str(json).ok()?;
     let (mut kept, mut has_changed) = (Vec::new(), false);
     for (key, value) in members {
+        spend(paths.len());
         if paths
             .iter()
             .any(|path| *path == key || below(&key, path).is_some())

@@ -21,6 +21,7 @@ use watershed_schema::arrow::{ColumnsBuilder, data_type, schema_of};
 use watershed_schema::{COMPUTED, Column, Computed, Row, Seq, ShardId};
 
 use crate::QueryError;
+use crate::functions::Internal;
 use crate::limits::{batch_size, expansion};
 use crate::runtime::{Scope, check_cancelled};
 use crate::semantics::ids;
@@ -87,15 +88,21 @@ impl Condition {
                 state
                     .analyzer()
                     .execute_and_check(filter, state.config_options(), |_, _| {})?;
+            let is_cheap = is_cheap(&with_ids.data)?;
             let checked = filter
                 .expressions()
                 .remove(0)
-                .transform_up(coalesce_as_case)?;
+                .transform_up(|part| match part {
+                    Expr::Column(_) if !is_cheap => {
+                        Ok(Transformed::yes(Internal::Counted.of(part)))
+                    }
+                    _ => coalesce_as_case(part),
+                })?;
             Ok(Self {
                 columns,
                 expression: state.create_physical_expr(checked.data, &schema)?,
                 needs: needs::of(&with_ids.data),
-                is_cheap: is_cheap(&with_ids.data)?,
+                is_cheap,
                 batch_rows: batch_size::of(&filter)?.min(batch_size::WIDE_ROWS),
                 _memory: Arc::new(memory),
             })

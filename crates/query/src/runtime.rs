@@ -6,6 +6,7 @@
 //!
 //! A query that needs more memory than it may use starts again, with spill files on [`disk`].
 
+pub(crate) mod counted;
 pub(crate) mod disk;
 pub(crate) mod pool;
 mod scope;

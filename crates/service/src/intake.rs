@@ -12,7 +12,8 @@ use bytes::Bytes;
 use uuid::Uuid;
 use watershed_access::{Access, Caller, Rate, Rates, Refusal};
 use watershed_actors::priority::{ORDINARY_BYTES_MAX, PRIORITY};
-use watershed_actors::{Appended, IngestError, Ingested, Permit, now_us};
+use watershed_actors::{Appended, IngestError, Ingested, Permit, Sender, now_us};
+use watershed_memory::request::Scope;
 use watershed_memory::{BRIEF_WAIT, Purpose};
 use watershed_schema::Placeholders;
 use watershed_sources::{Context, Origin, Rejects, Warning, Warnings, Written};
@@ -21,7 +22,7 @@ use crate::enforcement::Policies;
 use crate::reserved::Reserved;
 use crate::{Service, Settings};
 pub use format::Format;
-use job::{Job, Stopped, Writer};
+use job::{DECODING, Job, Stopped, Writer};
 
 /// The settings of ingest that need a restart.
 pub struct IntakeLimits {
@@ -134,20 +135,23 @@ impl Service {
     }
 
     /// Waits briefly for a place in the write queue and for the memory to decode a request.
-    async fn permit(&self, format: Format, bytes: usize) -> Result<Permit, Refusal> {
-        let queue = self.parts.node.budget();
-        // The largest requests neither need an empty queue nor lock small ones out.
+    async fn permit(&self, sender: &Sender, job: &Job) -> Result<(Permit, Scope), Refusal> {
+        let (queue, bytes) = (self.parts.node.budget(), job.body.len());
+        // The largest requests neither need an empty queue nor lock small ones out. Nor do those that will wait.
+        let is_slow = bytes > ORDINARY_BYTES_MAX || self.parts.node.is_backlogged(sender);
+        let spare_bytes = if is_slow { queue.max() / 16 } else { 0 };
         let permit = queue
-            .admit_within(bytes.min(queue.max() / 4 * 3), BRIEF_WAIT)
+            .admit_within(bytes.min(queue.max() / 4 * 3), spare_bytes, BRIEF_WAIT)
             .await?;
         let memory = self
             .memory()
-            .reserve(Purpose::Ingest, format.decoded_bytes(bytes))
+            .reserve(Purpose::Ingest, job.format.decoded_bytes(bytes))
             .await?;
         while hold_file().is_some_and(|file| Path::new(&file).exists()) {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
-        Ok(permit.with_memory(memory))
+        let scope = Scope::of_ingest(self.memory(), bytes, memory.bytes());
+        Ok((permit.with_memory(memory), scope))
     }
 
     async fn store(
@@ -175,6 +179,10 @@ impl Service {
             ..Context::new(writer.tenant.clone(), now_us(), Uuid::now_v7().to_string())
         };
         let mut maps = self.maps_of(&writer.tenant);
+        let sender = Sender {
+            tenant: writer.tenant.clone(),
+            is_public: caller.is_public(),
+        };
         let job = Arc::new(Job {
             reserved: Reserved::of(caller),
             of_key: caller.quota(),
@@ -186,13 +194,11 @@ impl Service {
         });
         // A request is decoded again after it has waited for source maps, which is seldom.
         let (appended, error, decoded) = loop {
-            let permit = self.permit(format, job.body.len()).await?;
-            let (job, in_memory) = (Arc::clone(&job), maps.clone());
-            let ingested = self
-                .parts
-                .node
-                .ingest(move || job.run(in_memory.as_ref()), permit)
-                .await;
+            let (permit, scope) = self.permit(&sender, &job).await?;
+            let (own, in_memory) = (Arc::clone(&job), maps.clone());
+            let decode = move || own.run(in_memory.as_ref());
+            let node = &self.parts.node;
+            let ingested = node.ingest(sender.clone(), scope, decode, permit).await;
             let Ingested {
                 output,
                 appended,
@@ -201,6 +207,7 @@ impl Service {
                 IngestError::Stopping => Refusal::unavailable(error),
                 // Senders do not repeat such a request.
                 IngestError::Panicked => Refusal::Internal(error.to_string()),
+                IngestError::Exceeded(limit) => job.exceeded(DECODING, limit),
             })?;
             match (output, &mut maps) {
                 (Ok(decoded), _) => break (appended, error, decoded),

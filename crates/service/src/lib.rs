@@ -80,6 +80,7 @@ pub use watershed_reports::people::{Persons, Session as SessionSummary};
 pub use watershed_reports::services::Report as ServiceReport;
 pub use watershed_reports::vitals::WebVitals;
 pub use watershed_reports::{FacetsRequest, FacetsResponse, Selection, sample};
+pub use watershed_sourcemaps::MAPS_MAX as SOURCE_MAPS_MAX;
 pub use watershed_traces::Scope as SpanScope;
 pub use watershed_traces::list::{
     LIMIT_MAX as TRACES_MAX, Sort as TraceSort, Trace as TraceSummary,

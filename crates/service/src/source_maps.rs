@@ -10,22 +10,18 @@ use bytes::Bytes;
 use watershed_access::{Access, Caller, Refusal};
 use watershed_actors::now_us;
 use watershed_lake::Pinned;
-use watershed_memory::Purpose;
+use watershed_memory::{Purpose, request};
 use watershed_schema::TenantId;
 use watershed_schema::proto::{
     DeleteSourceMapsRequest, DeleteSourceMapsResponse, ListSourceMapsResponse, StoredSourceMap,
     UploadSourceMapsRequest, UploadSourceMapsResponse,
 };
-use watershed_sourcemaps::{Bundle, Entry, Index, InvalidMap};
+use watershed_sourcemaps::{Bundle, Entry, Index, InvalidMap, MAPS_MAX};
 
 use crate::Service;
 use crate::failure::Failures;
 pub(crate) use apply::{Maps, Wanted};
 pub(crate) use cache::Cache;
-
-/// The maps of one tenant.
-const MAPS_MAX: usize = 50_000;
-const NAME_BYTES_MAX: usize = 512;
 
 /// The maps of one request, whose files are stored.
 struct Upload<'a> {
@@ -47,15 +43,7 @@ fn invalid(error: InvalidMap) -> Refusal {
 
 impl Upload<'_> {
     async fn add(&mut self, mut entry: Entry, content: Bytes) -> Result<(), Refusal> {
-        for (field, text) in [
-            ("script", &entry.script),
-            ("release", &entry.release),
-            ("service", &entry.service),
-            ("debug id", &entry.debug_id),
-        ] {
-            watershed_panels::at_most(field, text.len(), "bytes", NAME_BYTES_MAX)
-                .map_err(crate::objects::mistake)?;
-        }
+        entry.check().map_err(invalid)?;
         let within = |refusal| match refusal {
             Refusal::Invalid(reason) => {
                 Refusal::Invalid(format!("the map of {}: {reason}", entry.script))
@@ -143,16 +131,15 @@ impl Service {
     ) -> Result<(), Refusal> {
         let mut upload = self.start_upload(caller).await?;
         let mut bundle =
-            watershed_memory::request::compute(|| Bundle::open(archive)).map_err(invalid)?;
+            request::compute(|| request::step(|| Bundle::open(archive)))?.map_err(invalid)?;
         for (name, entry) in std::mem::take(&mut bundle.maps) {
             let memory = self
                 .memory()
                 .reserve(Purpose::Ingest, bundle.size(&name).map_err(invalid)?)
                 .await?;
-            let content =
-                watershed_memory::request::compute(|| bundle.read(&name)).map_err(invalid)?;
+            let content = request::compute(|| bundle.read(&name)).map_err(invalid)?;
             upload.add(entry, memory.attach(content)).await?;
-            watershed_memory::request::check()?;
+            request::check()?;
         }
         upload.finish(Some(checksum)).await.map(drop)
     }

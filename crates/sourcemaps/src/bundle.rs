@@ -1,9 +1,10 @@
 //! The artifact bundles that Sentry's tools upload: a ZIP archive with `manifest.json`, perhaps after a short header.
 
 use std::collections::BTreeMap;
-use std::io::{Cursor, Read as _};
+use std::io::{self, BufReader, Cursor, Read};
 
 use serde::Deserialize;
+use watershed_schema::limits::DECOMPRESSION_RATIO_MAX;
 use zip::ZipArchive;
 
 use crate::{Entry, InvalidMap, MAP_BYTES_MAX};
@@ -26,16 +27,37 @@ struct File {
     #[serde(rename = "type")]
     kind: String,
     url: String,
-    headers: BTreeMap<String, String>,
+    headers: Headers,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(from = "BTreeMap<String, String>")]
+struct Headers {
+    map: Option<String>,
+    debug_id: Option<String>,
+}
+
+impl From<BTreeMap<String, String>> for Headers {
+    fn from(all: BTreeMap<String, String>) -> Self {
+        let [map, debug_id] = ["sourcemap", "debug-id"].map(|name| {
+            let found = all.iter().find(|(own, _)| own.eq_ignore_ascii_case(name));
+            found.map(|(_, value)| value.clone())
+        });
+        Self { map, debug_id }
+    }
+}
+
+/// Counts the bytes that are read, so that parsing can be interrupted.
+struct Counted<'a>(&'a [u8]);
+
+impl Read for Counted<'_> {
+    fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
+        watershed_work::spend(to.len());
+        self.0.read(to)
+    }
 }
 
 impl File {
-    fn header(&self, name: &str) -> Option<&str> {
-        let mut all = self.headers.iter();
-        all.find(|(own, _)| own.eq_ignore_ascii_case(name))
-            .map(|(_, value)| value.as_str())
-    }
-
     /// The URL without its origin.
     fn path(&self) -> &str {
         let path = self.url.split_once("://").map_or(&*self.url, |(_, rest)| {
@@ -60,7 +82,7 @@ impl<B: AsRef<[u8]>> Bundle<B> {
     /// Reads the manifest.
     ///
     /// # Errors
-    /// When the archive is damaged or has too many files.
+    /// When the archive is damaged, has too many files or too long names, or expands too much.
     pub fn open(bytes: B) -> Result<Self, InvalidMap> {
         let files = bytes
             .as_ref()
@@ -72,38 +94,50 @@ impl<B: AsRef<[u8]>> Bundle<B> {
                 "the bundle has {files} files, limit {FILES_MAX}"
             )));
         }
+        // Files may overlap in an archive, so its size alone limits nothing.
+        let unpacked_bytes_max = MAP_BYTES_MAX.max(DECOMPRESSION_RATIO_MAX * bytes.as_ref().len());
         let mut bundle = Self {
             archive: ZipArchive::new(Cursor::new(bytes)).map_err(damaged)?,
             maps: Vec::new(),
         };
+        let manifest = bundle.read_within("manifest.json", MANIFEST_BYTES_MAX)?;
         let Manifest { release, files } =
-            serde_json::from_slice(&bundle.read_within("manifest.json", MANIFEST_BYTES_MAX)?)
-                .map_err(damaged)?;
+            serde_json::from_reader(BufReader::new(Counted(&manifest))).map_err(damaged)?;
         // A script names its map relative to itself.
         let with_map = files.values().filter_map(|script| {
             let folder = script
                 .path()
                 .rfind('/')
                 .map_or("", |at| &script.path()[..=at]);
-            Some((format!("{folder}{}", script.header("sourcemap")?), script))
+            Some((
+                format!("{folder}{}", script.headers.map.as_ref()?),
+                (script.path(), &script.headers),
+            ))
         });
-        let scripts = BTreeMap::from_iter(with_map);
+        let (scripts, mut unpacked_bytes) = (BTreeMap::from_iter(with_map), 0);
         for (name, map) in files
             .iter()
             .filter(|(_, file)| file.kind == "source_map" && !file.url.ends_with(".css.map"))
         {
             let script = scripts.get(map.path());
-            let debug_id = map
-                .header("debug-id")
-                .or_else(|| script?.header("debug-id"));
+            let debug_id =
+                (map.headers.debug_id.as_deref()).or_else(|| script?.1.debug_id.as_deref());
             let entry = Entry {
                 script: script
-                    .map_or(map.path().trim_end_matches(".map"), |script| script.path())
+                    .map_or(map.path().trim_end_matches(".map"), |(path, _)| *path)
                     .to_owned(),
                 release: release.clone().unwrap_or_default(),
                 debug_id: debug_id.unwrap_or_default().to_ascii_lowercase(),
                 ..Entry::default()
             };
+            entry.check()?;
+            unpacked_bytes += bundle.size(name)?;
+            if unpacked_bytes > unpacked_bytes_max {
+                return Err(InvalidMap(format!(
+                    "the maps of the bundle have more than {unpacked_bytes_max} bytes, the limit for its size"
+                )));
+            }
+            watershed_work::spend(map.url.len());
             bundle.maps.push((name.clone(), entry));
         }
         Ok(bundle)

@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Script;
+use crate::{InvalidMap, Script};
 
 /// The kind of the stored object.
 pub const KIND: &str = "source_maps";
@@ -16,6 +16,9 @@ pub const KIND: &str = "source_maps";
 pub const NAME: &str = "index";
 /// The folder of the files of all tenants. Their names are random.
 pub const FOLDER: &str = "_sourcemaps";
+/// The maps of one tenant.
+pub const MAPS_MAX: usize = 50_000;
+const NAME_BYTES_MAX: usize = 512;
 const BUNDLES_MAX: usize = 200;
 
 /// The value of the stored object, as JSON.
@@ -43,6 +46,28 @@ pub struct Entry {
     pub hash: String,
     pub bytes: u64,
     pub uploaded_ms: i64,
+}
+
+impl Entry {
+    /// Checks the names that an upload has given.
+    ///
+    /// # Errors
+    /// When one is too long.
+    pub fn check(&self) -> Result<(), InvalidMap> {
+        let names = [
+            ("script", &self.script),
+            ("release", &self.release),
+            ("service", &self.service),
+            ("debug id", &self.debug_id),
+        ];
+        match names.iter().find(|(_, name)| name.len() > NAME_BYTES_MAX) {
+            Some((field, name)) => Err(InvalidMap(format!(
+                "{field}: has {} bytes, limit {NAME_BYTES_MAX}",
+                name.len()
+            ))),
+            None => Ok(()),
+        }
+    }
 }
 
 /// The stored form is JSON.
@@ -148,11 +173,9 @@ impl Index {
             places
         });
         let under = |key: &str| {
-            places
-                .get(key)
-                .into_iter()
-                .flatten()
-                .map(|at| &self.maps[*at])
+            let places = places.get(key).map_or(&[][..], Vec::as_slice);
+            watershed_work::spend(watershed_work::ITEM_STEPS * places.len());
+            places.iter().map(|at| &self.maps[*at])
         };
         let id = script.debug_id.map(str::to_ascii_lowercase);
         let by_id = id

@@ -13,7 +13,7 @@ mod stack;
 mod tests;
 
 pub use bundle::Bundle;
-pub use index::{Entry, FOLDER, Index, KIND, NAME, Pointer};
+pub use index::{Entry, FOLDER, Index, KIND, MAPS_MAX, NAME, Pointer};
 pub use map::{InvalidMap, MAP_BYTES_MAX, Map};
 pub use rows::{Failure, RAW_STACK, failures, with_stacks};
 pub use stack::{Excerpt, Resolved, Script, resolve};

@@ -1,10 +1,11 @@
 //! One source map, ready for lookups.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::OnceLock;
 
 use serde::Deserialize;
-use serde::de::IgnoredAny;
+use serde::de::{Deserializer, IgnoredAny, SeqAccess, Visitor};
 use sourcemap::{DecodedMap, SourceMap};
 
 use crate::functions::Lines;
@@ -13,6 +14,8 @@ use crate::functions::Lines;
 pub const MAP_BYTES_MAX: usize = 48 << 20;
 /// The memory of a position, a name or a source while it is decoded, without its text.
 const ITEM_BYTES: usize = 72;
+/// The memory of a list, an object or a member while it is decoded. The library also keeps unknown ones.
+const NODE_BYTES: usize = 256;
 /// The memory of a line of source code, once a frame is in its file.
 const LINE_BYTES: usize = 24;
 
@@ -47,29 +50,59 @@ struct Shape {
     mappings: Option<IgnoredAny>,
     source_root: Option<String>,
     sources: Option<Vec<IgnoredAny>>,
-    sections: Option<Vec<Section>>,
+    sections: Option<Sections>,
 }
 
 #[derive(Deserialize)]
 struct Section {
-    map: Box<Shape>,
+    map: Shape,
+}
+
+/// The sum of [`Shape::root_bytes`] for a list of sections, which are not kept meanwhile.
+struct Sections(usize);
+
+impl<'de> Deserialize<'de> for Sections {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        from.deserialize_seq(Self(0))
+    }
+}
+
+impl<'de> Visitor<'de> for Sections {
+    type Value = Self;
+
+    fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("a list of sections")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut list: A) -> Result<Self, A::Error> {
+        while let Some(Section { map }) = list.next_element()? {
+            self.0 = self.0.saturating_add(map.root_bytes());
+        }
+        Ok(self)
+    }
 }
 
 impl Shape {
     /// Each source gets a copy of the root.
     fn root_bytes(&self) -> usize {
-        let own = self
-            .source_root
-            .as_ref()
-            .map_or(0, String::len)
+        let roots = (self.source_root.as_ref().map_or(0, String::len))
             .saturating_mul(self.sources.as_ref().map_or(0, Vec::len));
-        let inner = self
-            .sections
-            .iter()
-            .flatten()
-            .map(|section| section.map.root_bytes());
-        inner.fold(own, usize::saturating_add)
+        roots.saturating_add(self.sections.as_ref().map_or(0, |sections| sections.0))
     }
+}
+
+/// The number of lists, objects and members in JSON.
+fn nodes(json: &[u8]) -> usize {
+    let (mut bytes, mut is_in_text, mut nodes) = (json.iter(), false, 0);
+    while let Some(byte) = bytes.next() {
+        match byte {
+            b'"' => is_in_text = !is_in_text,
+            b'\\' => drop(bytes.next()),
+            b'[' | b'{' | b':' if !is_in_text => nodes += 1,
+            _ => {}
+        }
+    }
+    nodes
 }
 
 /// Without a byte order mark, and the line that keeps browsers from running it as a script.
@@ -99,7 +132,7 @@ impl Map {
         }
         let count = |wanted: &[u8]| file.iter().filter(|byte| wanted.contains(byte)).count();
         let parts = 2 * file.len() + ITEM_BYTES * count(b",;") + LINE_BYTES * count(b"\\");
-        Ok(parts.saturating_add(shape.root_bytes()))
+        Ok((parts + NODE_BYTES * nodes(file)).saturating_add(shape.root_bytes()))
     }
 
     /// Decodes a file, after [`Self::memory_bytes`] has accepted it.

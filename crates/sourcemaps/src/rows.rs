@@ -62,6 +62,7 @@ fn data_of(row: Row<'_>) -> String {
 /// The events with a stack trace, each with its index.
 pub fn failures(batch: &EventBatch) -> impl Iterator<Item = (usize, Failure<'_>)> {
     batch.rows().enumerate().filter_map(|(at, row)| {
+        watershed_work::spend(row.bytes());
         let text = |column| row.get(column).ok()??.as_str();
         let stack = text(Column::ErrorStack)?;
         let Data { debug_ids } = serde_json::from_str(&data_of(row)).unwrap_or_default();
@@ -86,6 +87,7 @@ pub fn with_stacks(batch: &EventBatch, stacks: &BTreeMap<usize, String>) -> Opti
     let mut builder = BatchBuilder::new(batch.tenant().clone(), 2 * batch.body().len());
     let (mut known, mut is_whole) = (HashMap::new(), true);
     for (at, row) in batch.rows().enumerate() {
+        watershed_work::spend(row.own.len());
         let shared = row.shared.map(|own| {
             *known.entry(own.as_ptr()).or_insert_with(|| {
                 builder.shared(|to| {

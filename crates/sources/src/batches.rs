@@ -5,6 +5,7 @@
 
 use watershed_schema::limits::{BATCH_BYTES_MAX, BATCH_ROWS_MAX};
 use watershed_schema::{BatchBuilder, BatchError, EventBatch, TenantId};
+use watershed_work::{ITEM_STEPS, spend};
 
 use crate::InvalidRequest;
 
@@ -62,6 +63,8 @@ pub(crate) struct Batches {
     allowance: Allowance,
     closed: Vec<EventBatch>,
     closed_rows: usize,
+    /// The part of `current` that has been counted as work.
+    counted_bytes: usize,
 }
 
 impl Batches {
@@ -72,6 +75,7 @@ impl Batches {
             allowance,
             closed: Vec::new(),
             closed_rows: 0,
+            counted_bytes: 0,
         }
     }
 
@@ -88,6 +92,8 @@ impl Batches {
     /// shared parts must be written again.
     #[inline]
     pub(crate) fn advance(&mut self) -> Result<bool, InvalidRequest> {
+        spend(ITEM_STEPS + self.current.bytes() - self.counted_bytes);
+        self.counted_bytes = self.current.bytes();
         self.current.check()?;
         let is_full = self
             .allowance
@@ -102,6 +108,7 @@ impl Batches {
     fn close(&mut self) -> Result<(), InvalidRequest> {
         let full = std::mem::replace(&mut self.current, builder(&self.tenant, SPLIT_BYTES));
         self.closed_rows += full.len();
+        self.counted_bytes = 0;
         self.closed.push(full.finish()?);
         self.allowance
             .check_bytes(self.closed.iter().map(|batch| batch.body().len()).sum())

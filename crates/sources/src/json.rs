@@ -61,6 +61,7 @@ pub(crate) fn records(text: &str) -> Result<Vec<&RawValue>, InvalidRequest> {
         for value in serde_json::Deserializer::from_str(text).into_iter::<&RawValue>() {
             let value =
                 value.map_err(|error| check_depth(text).err().unwrap_or_else(|| error.into()))?;
+            watershed_work::spend(value.get().len());
             if value.get().starts_with('[') {
                 records.append(&mut serde_json::from_str::<object::Array<'_>>(value.get())?.0);
             } else {

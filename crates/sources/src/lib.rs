@@ -3,6 +3,9 @@
 //! They are pure functions of a request and its [`Context`]: no clock, no I/O, no randomness, and
 //! no knowledge of shards, storage or the network. An event is identified by tenant, source and
 //! id. Ids are deterministic, so that retries are recognised.
+//!
+//! The JSON reader and the batches count work with `watershed_work::spend`, where the caller can interrupt a
+//! transformer. A loop that uses neither must call it too. The workspace's `tests/enlarged` checks that work stays linear.
 
 mod application;
 mod attributes;

@@ -177,8 +177,11 @@ impl Native<'_> {
             own.clone()
                 .or_else(|| common.and_then(|common| shared(common).clone()))
         };
-        let kind = text(&event.event_type, |common| &common.event_type).unwrap_or_default();
-        if EventType::from_name(&kind).is_none() {
+        let kind = (event.event_type.as_deref())
+            .or_else(|| common?.event_type.as_deref())
+            .unwrap_or_default();
+        if EventType::from_name(kind).is_none() {
+            let kind = crate::excerpt(kind);
             return Err(("event_type", format!("`{kind}` is not an event type")));
         }
         let id = text(&event.id, |common| &common.id).filter(|id| !normalize::is_blank(id));

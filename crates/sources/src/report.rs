@@ -2,6 +2,7 @@
 
 use watershed_schema::wire::Malformed;
 use watershed_schema::{BatchError, EventBatch, Row};
+use watershed_work::{ITEM_STEPS, spend};
 
 /// The field that makes a record invalid, and the reason.
 pub(crate) type Fault = (&'static str, String);
@@ -40,6 +41,7 @@ impl Rejects {
     pub const LISTED_MAX: usize = 10;
 
     pub(crate) fn add(&mut self, index: u64, fault: Fault) {
+        spend(ITEM_STEPS);
         self.count += 1;
         if self.first.len() < Self::LISTED_MAX {
             let (field, reason) = fault;
@@ -248,7 +250,8 @@ impl Transformed {
         for batch in self.batch.into_iter().chain(self.overflow) {
             let (rows, mut faults) = (batch.len(), Vec::new());
             if is_suspect(&batch) {
-                faults.extend(batch.rows().map(&mut fault));
+                let rows = batch.rows().inspect(|row| spend(row.bytes()));
+                faults.extend(rows.map(&mut fault));
             }
             if faults.iter().all(Option::is_none) {
                 kept.push(batch);

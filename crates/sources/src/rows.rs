@@ -270,6 +270,7 @@ impl Row<'_, '_> {
     /// An id from a natural key; `group` is what its neighbours share (a trace, a session).
     pub(crate) fn id_of(&mut self, group: &str, key: &[&str]) {
         let parts: Vec<_> = key.iter().map(|part| part.as_bytes()).collect();
+        watershed_work::spend(group.len() + parts.iter().map(|part| part.len()).sum::<usize>());
         self.out.str(
             Column::Id,
             GeneratedId::of_key(group.as_bytes(), &parts).as_str(),
@@ -324,6 +325,7 @@ impl Row<'_, '_> {
     }
 
     fn put_text(&mut self, column: Column, value: &str) {
+        watershed_work::spend(value.len());
         if !normalize::is_identifier(column) {
             self.out.str(column, value);
         } else if let Some(id) = normalize::identifier(column, value) {

@@ -148,6 +148,7 @@ impl Tally {
         for (at, row) in batch.rows().enumerate() {
             // The batch was checked when it was made.
             let own = batch.texts(at).map_or(("", ""), |text| (text(0), text(2)));
+            watershed_work::spend(own.1.len());
             if own != names {
                 *groups.entry(names).or_default() += std::mem::take(&mut run);
                 names = own;

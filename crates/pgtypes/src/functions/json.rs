@@ -17,7 +17,7 @@ pub(super) const ALL: &[Entry] = &[
     ("#>>", "$json text[] -> text; text text[] -> text", Some(|row| ok(json::as_text(find(row)?)?))),
     ("@>", "jsonb jsonb -> bool", Some(|row| contains(row.text(0), row.text(1)))),
     ("<@", "jsonb jsonb -> bool", Some(|row| contains(row.text(1), row.text(0)))),
-    ("?", "jsonb text -> bool", Some(|row| ok(Json::parse(row.text(0))?.names().iter().any(|name| name == row.text(1))))),
+    ("?", "jsonb text -> bool", Some(|row| ok(Json::parse(row.text(0))?.names().binary_search_by_key(&row.text(1), String::as_str).is_ok()))),
     ("?|", "jsonb text[] -> bool", Some(|row| ok(has_each(row)?.any(|has| has)))),
     ("?&", "jsonb text[] -> bool", Some(|row| ok(has_each(row)?.all(|has| has)))),
     ("json_typeof", "json -> text", Some(kind)),

@@ -8,7 +8,7 @@ use regex_automata::util::captures::Captures;
 
 use super::Entry;
 use crate::error::{Result, fail, invalid};
-use crate::row::{Row, Value, ok};
+use crate::row::{Row, Value, ok, spent};
 use crate::{array_literal, print, regexes};
 
 #[rustfmt::skip]
@@ -66,7 +66,10 @@ pub(super) const ALL: &[Entry] = &[
 
     ("encode", "bytea text -> text", Some(encode)),
     ("decode", "text text -> bytea", Some(decode)),
-    ("string_to_array", "text text text -> text[]", Some(|row| Ok(Value::Texts(parts(row).map(|part| (part != row.text(2)).then(|| part.into())).collect())))),
+    ("string_to_array", "text text text -> text[]", Some(|row| {
+        let null = row.text(2);
+        Ok(Value::Texts(parts(row).map(|part| (part != null).then(|| part.into())).collect()))
+    })),
     ("string_to_array", "text text -> text[]", Some(|row| Ok(Value::Texts(parts(row).map(|part| Some(part.into())).collect())))),
     ("array_to_string", "text[] text -> text", Some(|row| ok(Vec::from_iter(row.texts(0).flatten()).join(row.text(1))))),
     ("array_to_string", "text[] text text -> text", Some(|row| ok(Vec::from_iter(row.texts(0).map(|text| text.unwrap_or(row.text(2)))).join(row.text(1))))),
@@ -141,7 +144,7 @@ fn parts<'a>(row: &Row<'a>) -> impl Iterator<Item = &'a str> + use<'a> {
         (_, "") => 1,
         _ => usize::MAX,
     };
-    text.splitn(count, delimiter)
+    text.splitn(count, delimiter).map(spent)
 }
 
 fn split_part<'a>(row: &Row<'a>) -> Result<Value<'a>> {
@@ -166,13 +169,10 @@ fn one_match<'a>(row: &Row<'a>) -> Result<&'a str> {
 /// The groups of the first match, or all of it if the pattern has none.
 fn groups<'a>(row: &Row<'a>, flags: &str) -> Result<Option<Vec<Option<Cow<'a, str>>>>> {
     let mut all = None;
+    let text = row.text(0);
     row.matches(flags, |found| {
         let spans = found.iter().skip(usize::from(found.group_len() > 1));
-        all = Some(
-            spans
-                .map(|span| Some(row.text(0)[span?.range()].into()))
-                .collect(),
-        );
+        all = Some(spans.map(|span| Some(text[span?.range()].into())).collect());
     })?;
     Ok(all)
 }

@@ -14,6 +14,9 @@ use crate::QueryError;
 /// Of these, a batch usually has few values.
 const FEW_VALUES: [Column; 2] = [Column::EventType, Column::ServiceName];
 
+/// The rows that become columns at a time. Each gets a copy of the part that it shares with others.
+const STEP_BYTES_MAX: usize = 4 << 20;
+
 /// Conditions on events that are not stored yet.
 pub struct Conditions<'a>(pub Vec<&'a Condition>);
 
@@ -37,8 +40,14 @@ impl Conditions<'_> {
         let mut results = Vec::from_iter(self.0.iter().map(|_| BooleanBufferBuilder::new(0)));
         let mut rows = batch.rows().map(|row| (ShardId(0), Seq(0), row));
         while let Some(step) = step.filter(|_| rows.len() > 0) {
-            let all = next_batch(&columns, rows.by_ref().take(step))?;
+            let (mut count, mut bytes) = (0, 0);
+            while count < step.min(rows.len()) && bytes < STEP_BYTES_MAX {
+                bytes += batch.row(batch.len() - rows.len() + count).bytes();
+                count += 1;
+            }
+            let all = next_batch(&columns, rows.by_ref().take(count))?;
             for (at, condition) in &active {
+                watershed_work::spend(bytes);
                 let own = condition
                     .columns
                     .iter()
@@ -65,6 +74,7 @@ fn values_of(batch: &EventBatch, column: Column) -> BTreeSet<&str> {
         let value = place
             .zip(batch.texts(row).ok())
             .map(|(place, text)| text(place));
+        watershed_work::spend(value.map_or(0, str::len));
         if value != last {
             values.extend(value);
             last = value;

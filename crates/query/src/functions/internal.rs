@@ -14,6 +14,10 @@ use datafusion::logical_expr::{
 };
 use datafusion::physical_expr_common::datum::apply;
 
+use crate::runtime::{check_cancelled, width};
+
+/// The steps of a term besides its rows. It may compile a pattern.
+const TERM_STEPS: usize = 4 << 10;
 const NANOSECONDS: DataType = DataType::Decimal128(38, 0);
 
 static SIGNATURE: LazyLock<Signature> =
@@ -45,6 +49,8 @@ pub(crate) enum Internal {
     Match(#[serde(with = "by_name")] Operator),
     /// `ILIKE '%text%'`.
     Contains,
+    /// Its argument, whose bytes count as work. A condition can be interrupted there.
+    Counted,
 }
 
 mod by_name {
@@ -76,6 +82,7 @@ impl ScalarUDFImpl for Internal {
         match self {
             Self::Opaque => "opaque",
             Self::PerRow => "per_row",
+            Self::Counted => "counted",
             Self::Concatenation => "concatenation",
             Self::Canonical | Self::DistinctValue => "canonical",
             Self::Finite => "finite",
@@ -132,6 +139,13 @@ impl ScalarUDFImpl for Internal {
         match self {
             Self::Opaque | Self::Concatenation => Ok(first.clone()),
             Self::PerRow => Ok(first.to_array(call.number_rows)?.into()),
+            Self::Counted => {
+                check_cancelled()?;
+                if let ColumnarValue::Array(values) = first {
+                    watershed_work::spend(TERM_STEPS + width::of_array(values));
+                }
+                Ok(first.clone())
+            }
             Self::Match(operator) => super::pattern::invoke(*operator, &call),
             Self::Contains => super::contains::invoke(&call.args),
             Self::Checked(Operator::Plus) => apply(first, &call.args[1], numeric::add),

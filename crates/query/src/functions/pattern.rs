@@ -11,17 +11,13 @@ use datafusion::common::{Result, ScalarValue, exec_err};
 use datafusion::logical_expr::{ColumnarValue, Expr, Operator, ScalarFunctionArgs};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal};
-use regex_syntax::hir::{Hir, HirKind};
+use watershed_pgtypes::{QUICK_POSITIONS_MAX, ROW_STEPS_MAX};
 
 use crate::plans::is_regex;
 use crate::runtime::{check_cancelled, threads, width};
 
-/// Up to this many positions, all states of the engine fit into its cache.
-const QUICK_POSITIONS_MAX: usize = 12;
 /// The steps between two checks for cancellation.
 const SLICE_STEPS: usize = 1 << 24;
-/// The most steps for one row.
-const ROW_STEPS_MAX: usize = 1 << 27;
 /// Each regular expression of a slice is compiled, which takes up to 10 MiB.
 const COMPILE_STEPS: usize = SLICE_STEPS / 8;
 
@@ -63,23 +59,11 @@ fn is_like(operator: Operator) -> bool {
 
 /// The wildcards and character classes on the longest path through a pattern; 0 if it is invalid.
 fn positions(operator: Operator, pattern: &ScalarValue) -> usize {
-    fn of_regex(regex: &Hir) -> usize {
-        let parts = regex.kind().subs().iter().map(of_regex);
-        match regex.kind() {
-            HirKind::Class(_) => 1,
-            HirKind::Alternation(_) => parts.max().unwrap_or(0).saturating_add(1),
-            HirKind::Repetition(repeated) => {
-                let times = repeated.max.unwrap_or(repeated.min).max(1);
-                parts.sum::<usize>().max(1).saturating_mul(times as usize)
-            }
-            _ => parts.fold(0, usize::saturating_add),
-        }
-    }
     let text = pattern.try_as_str().flatten().unwrap_or_default();
     if is_like(operator) {
         text.matches(['_', '%']).count()
     } else {
-        regex_syntax::parse(text).map_or(0, |regex| of_regex(&regex))
+        regex_syntax::parse(text).map_or(0, |regex| watershed_pgtypes::positions(&regex))
     }
 }
 

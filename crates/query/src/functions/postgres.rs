@@ -7,9 +7,9 @@ use datafusion::common::{Result, ScalarValue, exec_datafusion_err};
 use datafusion::logical_expr::{
     ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
-use watershed_pgtypes::{Function, Session, TimeZone};
+use watershed_pgtypes::{Function, TimeZone};
 
-use crate::runtime::check_cancelled;
+use crate::runtime::{counted, width};
 
 /// It keeps the rules for DataFusion's functions away from these.
 pub(crate) const PREFIX: &str = "pg_";
@@ -57,14 +57,12 @@ impl Call {
             ColumnarValue::Array(values) => Ok(std::sync::Arc::clone(values)),
             ColumnarValue::Scalar(value) => value.to_array(),
         });
-        let session = Session {
-            zone: self.zone,
-            is_cancelled: || check_cancelled().is_err(),
-        };
-        let result = self
-            .function
-            .call(&arrays.collect::<Result<Vec<_>>>()?, session);
-        check_cancelled()?;
+        let arrays = arrays.collect::<Result<Vec<_>>>()?;
+        let rows = arrays.iter().map(|values| values.len()).max().unwrap_or(1);
+        let bytes = arrays.iter().map(|values| width::of_array(values)).sum();
+        let result = counted::call(self.function.name(), rows, bytes, || {
+            self.function.call(&arrays, self.zone)
+        })?;
         let result = result.map_err(|error| exec_datafusion_err!("{error}"))?;
         Ok(
             match arguments

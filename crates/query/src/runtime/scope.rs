@@ -279,6 +279,17 @@ impl Scope {
         }))
     }
 
+    /// Checks that `function` may hold `bytes` while it computes `rows` rows.
+    pub(super) fn allow_work(&self, function: &str, rows: usize, bytes: usize) -> Result<()> {
+        let limit = self.memory_bytes.max(4 * BATCH_BYTES_MAX);
+        if bytes <= limit {
+            return Ok(());
+        }
+        self.restart_if_too_wide(rows, bytes)?;
+        let message = format!("{function} needs more than {bytes} bytes");
+        Err(self.fail(QueryError::Memory { limit, message }))
+    }
+
     /// Reserves memory in the node's budget without waiting.
     pub(crate) fn reserve(&self, bytes: usize) -> Result<Reservation> {
         self.results

@@ -1,10 +1,13 @@
 //! The work of an ingest actor on one request: decoding, redaction, source maps, and the tenant's rules.
+//!
+//! All of it runs in the request's scope. Source maps and rules are steps with their own CPU time.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use watershed_access::{Rates, Refusal};
 use watershed_actors::now_us;
+use watershed_memory::request::{self, Exceeded};
 use watershed_schema::{EventBatch, TenantId};
 use watershed_sources::{Context, Rejects, Warning, Warnings, Written};
 use watershed_usage::{Day, Tally};
@@ -14,6 +17,9 @@ use crate::Settings;
 use crate::enforcement::Policies;
 use crate::reserved::Reserved;
 use crate::source_maps::{Maps, Wanted};
+
+pub(super) const DECODING: &str = "decoding";
+const RULES: &str = "applying the rules of the tenant's policy to";
 
 /// A tenant that is within its limits.
 pub(super) struct Writer {
@@ -72,24 +78,27 @@ impl Job {
         let mut batches = Vec::from_iter(decoded.batch.into_iter().chain(decoded.overflow));
         if let Some(maps) = maps {
             let mut wanted = Wanted::default();
-            batches = batches
-                .into_iter()
-                .map(|batch| maps.apply(batch, &mut wanted))
-                .collect();
+            // After the limit, the remaining stack traces stay as they are.
+            let _limit = request::step(|| {
+                for batch in &mut batches {
+                    maps.apply(batch, &mut wanted);
+                }
+            });
             if !wanted.is_empty() {
                 return Err(Stopped::Needs(wanted));
             }
         }
         self.charge(batches.iter().map(|batch| batch.len() as u64).sum());
-        let (today, mut received, mut kept) = (Day::of(now_us()), Tally::default(), Vec::new());
-        for batch in batches {
-            kept.extend(
-                self.writer
-                    .policies
-                    .apply(batch, today, &mut received)
-                    .map_err(Stopped::Refused)?,
-            );
-        }
+        let (today, mut received) = (Day::of(now_us()), Tally::default());
+        let apply = |batch| {
+            self.writer
+                .policies
+                .apply(batch, today, &mut received)
+                .transpose()
+        };
+        let kept = request::step(|| batches.into_iter().filter_map(apply).collect())
+            .unwrap_or_else(|limit| Err(self.exceeded(RULES, limit)))
+            .map_err(Stopped::Refused)?;
         let (rejects, mut warnings, written) = (decoded.rejects, decoded.warnings, decoded.written);
         if let Some(text) = &self.writer.quota_warning {
             warnings.add(Warning::NearQuota, 1, || text.clone());
@@ -102,6 +111,26 @@ impl Job {
                 received,
             },
             kept,
+        ))
+    }
+
+    /// The refusal of a request that has reached a limit of its scope. Only a full node is worth a retry.
+    pub(super) fn exceeded(&self, doing: &str, limit: Exceeded) -> Refusal {
+        if doing == DECODING {
+            self.charge(0);
+        }
+        let needs = match limit {
+            Exceeded::Cpu(max) => {
+                format!("{} ms of CPU time, the limit for its size", max.as_millis())
+            }
+            Exceeded::Memory(max) => {
+                format!("{max} bytes of memory, the limit for one request (setting memory_budget)")
+            }
+            other => return other.into(),
+        };
+        Refusal::Invalid(format!(
+            "{doing} a request of {} bytes needs more than {needs}; send smaller batches",
+            self.body.len()
         ))
     }
 

@@ -98,19 +98,22 @@ impl Maps {
                     .map(|map| (path, map)),
             );
         }
+        // A frame may read much of its map, and an interruption must not look like a panic.
+        watershed_work::spend(maps.values().map(|map| map.bytes()).sum());
         let resolved = || resolve(failure.stack, has_excerpts, |path| maps.get(path)?.map());
         watershed_supervision::isolate("source-map", resolved).unwrap_or_default()
     }
 
-    /// The batch with the maps that are in memory. The others are added to `wanted`.
-    pub(crate) fn apply(&self, batch: EventBatch, wanted: &mut Wanted) -> EventBatch {
-        let stacks = failures(&batch)
+    /// Applies the maps that are in memory. The others are added to `wanted`.
+    pub(crate) fn apply(&self, batch: &mut EventBatch, wanted: &mut Wanted) {
+        let stacks = failures(batch)
             .filter_map(|(at, failure)| Some((at, self.resolve(&failure, false, wanted).stack?)));
         let stacks = BTreeMap::from_iter(stacks);
-        (!stacks.is_empty())
-            .then(|| with_stacks(&batch, &stacks))
-            .flatten()
-            .unwrap_or(batch)
+        if !stacks.is_empty()
+            && let Some(changed) = with_stacks(batch, &stacks)
+        {
+            *batch = changed;
+        }
     }
 
     /// Gives an occurrence its readable stack trace, its lines of code and its missing maps.

@@ -39,6 +39,12 @@ pub(crate) struct Loaded {
     memory: Reservation,
 }
 
+impl Loaded {
+    pub(super) fn bytes(&self) -> usize {
+        self.memory.bytes()
+    }
+}
+
 /// Ends with `None` if the file cannot be used.
 pub(super) type Loading = Shared<BoxFuture<'static, Option<Arc<Loaded>>>>;
 
@@ -53,7 +59,7 @@ impl Slot {
         self.loading
             .peek()
             .and_then(Option::as_ref)
-            .map_or(0, |loaded| loaded.memory.bytes())
+            .map_or(0, |loaded| loaded.bytes())
     }
 }
 
@@ -84,9 +90,9 @@ pub(super) async fn decode(
     Ok((blocking(file, Map::decode).await?, reservation))
 }
 
-async fn blocking<T: Send + 'static>(
+async fn blocking<T: Send + 'static, E: std::fmt::Display + Send + 'static>(
     file: Bytes,
-    work: fn(&[u8]) -> Result<T, watershed_sourcemaps::InvalidMap>,
+    work: fn(&[u8]) -> Result<T, E>,
 ) -> Result<T, Refusal> {
     let done = tokio::task::spawn_blocking(move || work(&file)).await;
     done.map_err(|_panic| Refusal::Invalid("is damaged".to_owned()))?
@@ -175,7 +181,7 @@ impl Cache {
                 .memory
                 .reserve(Purpose::Ingest, INDEX_FACTOR * content.len())
                 .await?;
-            let index = serde_json::from_slice(&content).map_err(Refusal::unavailable)?;
+            let index = blocking(content, |json| serde_json::from_slice(json)).await?;
             return Ok(Loaded {
                 content: Content::Index(index),
                 memory,

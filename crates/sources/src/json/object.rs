@@ -7,6 +7,7 @@ use std::fmt;
 use serde::Deserialize;
 use serde::de::{Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use serde_json::value::RawValue;
+use watershed_work::spend;
 
 use super::{Members, time};
 use crate::system::storable;
@@ -14,6 +15,8 @@ use crate::{Fault, excerpt, normalize, time_unit};
 
 /// Most members of an object or items of an array. Each takes more memory than text.
 const ITEMS_MAX: usize = 1 << 21;
+/// The work of passing one member.
+const MEMBER_STEPS: usize = 4;
 
 /// Members in order, values as they were sent. A member that is `null` counts as absent; of equal names the last counts,
 /// as in `JSON.parse`.
@@ -35,6 +38,7 @@ impl<'a> Object<'a> {
     }
 
     pub(crate) fn raw(&self, name: &str) -> Option<&'a RawValue> {
+        spend(MEMBER_STEPS * self.0.len());
         let found = self
             .0
             .iter()
@@ -50,11 +54,13 @@ impl<'a> Object<'a> {
 
     /// Names and values, `null` too.
     pub(crate) fn members(&self) -> impl Iterator<Item = (&str, &'a RawValue)> {
+        spend(MEMBER_STEPS * self.0.len());
         self.0.iter().map(|(name, value)| (name.as_ref(), *value))
     }
 
     /// The members with a name that `is_known`, each once: of equal names the last counts.
     pub(crate) fn only(&self, is_known: impl Fn(&str) -> bool) -> Self {
+        spend(MEMBER_STEPS * self.0.len());
         let mut seen = BTreeSet::new();
         let known = self.0.iter().rev().filter(|(name, _)| is_known(name));
         let mut last: Vec<_> = known
@@ -153,6 +159,7 @@ impl<'a> Object<'a> {
         let Some(raw) = self.raw(name) else {
             return Ok(None);
         };
+        spend(raw.get().len());
         read(raw.get())
             .map(Some)
             .ok_or_else(|| (name, mismatch(wanted, raw.get())))
@@ -192,6 +199,7 @@ impl<T> Loose<T> for Result<Option<T>, Fault> {
 #[inline]
 pub(crate) fn string(raw: &str) -> Option<Cow<'_, str>> {
     let inner = raw.strip_prefix('"')?.strip_suffix('"')?;
+    spend(inner.len());
     match memchr::memchr(b'\\', inner.as_bytes()) {
         None => Some(Cow::Borrowed(inner)),
         Some(_) => serde_json::from_str(raw).ok().map(Cow::Owned),
@@ -233,7 +241,8 @@ impl<'de> Visitor<'de> for Array<'de> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(mut self, mut items: A) -> Result<Self, A::Error> {
-        while let Some(item) = items.next_element()? {
+        while let Some(item) = items.next_element::<&RawValue>()? {
+            spend(item.get().len());
             if self.0.len() == ITEMS_MAX {
                 return Err(A::Error::custom(format_args!(
                     "too many items, limit {ITEMS_MAX}"
@@ -267,7 +276,8 @@ impl<'de> Visitor<'de> for Level {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Object<'de>, A::Error> {
         let mut members = Vec::with_capacity(16);
-        while let Some((Name(name), value)) = map.next_entry()? {
+        while let Some((Name(name), value)) = map.next_entry::<_, &RawValue>()? {
+            spend(name.len() + value.get().len());
             if members.len() == ITEMS_MAX {
                 return Err(A::Error::custom("too many members"));
             }

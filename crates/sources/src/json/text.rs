@@ -74,6 +74,7 @@ pub(crate) fn mended(text: &str) -> Cow<'_, str> {
 /// Replaces the escapes that JSON does not require (`\u00fc`, `\/`) with their characters, so
 /// that `LIKE` finds the text. The JSON value stays the same.
 pub(crate) fn searchable(text: &str) -> Cow<'_, str> {
+    watershed_work::spend(text.len());
     let (mut plain, mut copied, mut at) = (String::new(), 0, 0);
     while let Some(found) = text
         .as_bytes()

@@ -26,6 +26,7 @@ impl<'a> Parts<'a> {
                 (1 | 2, _) => return Err(Malformed("wire type does not fit the field").into()),
                 _ => {}
             }
+            watershed_work::spend(1);
             Allowance::of(batch.len()).check_rows(parts.events.len())?;
             if parts.shared.len() > BATCH_ROWS_MAX {
                 return Err(BatchError::TooManyRows(parts.shared.len()).into());
@@ -37,6 +38,7 @@ impl<'a> Parts<'a> {
 
 /// One of them.
 pub(super) fn event(part: &[u8]) -> Result<proto::Event, InvalidRequest> {
+    watershed_work::spend(size_of::<proto::Event>() + part.len());
     proto::Event::decode(part).map_err(|error| InvalidRequest::Undecodable(error.to_string()))
 }
 

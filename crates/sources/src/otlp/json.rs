@@ -102,6 +102,7 @@ impl Transcoder {
         role: Role,
         read: impl FnOnce(&mut Self) -> Result<(), E>,
     ) -> Result<(), E> {
+        watershed_work::spend(watershed_work::ITEM_STEPS);
         self.objects += 1;
         if self.objects > self.objects_max {
             return Err(E::custom(format_args!(

@@ -27,6 +27,7 @@ pub(super) struct Group<'a> {
 
 impl<'a> Group<'a> {
     pub(super) fn of(message: &'a [u8]) -> Result<Self, Malformed> {
+        watershed_work::spend(watershed_work::ITEM_STEPS);
         let mut group = Self {
             message,
             members_field: MEMBERS,
@@ -59,6 +60,7 @@ pub(super) fn push<T>(field: &'static str, list: &mut Vec<T>, item: T) -> Result
     if list.len() >= RECORD_ITEMS_MAX {
         return Err((field, format!("too many items, limit {RECORD_ITEMS_MAX}")));
     }
+    watershed_work::spend(size_of::<T>());
     list.push(item);
     Ok(())
 }

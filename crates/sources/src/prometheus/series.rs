@@ -182,6 +182,7 @@ impl<'a, 'v> Texts<'a, 'v> {
         let max = self.limits.value_bytes_max;
         match text {
             Some(text) if text.len() <= max => {
+                watershed_work::spend(text.len());
                 self.bytes += text.len();
                 return Ok(text);
             }

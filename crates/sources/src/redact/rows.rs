@@ -1,6 +1,7 @@
 //! A batch under redaction, column by column, through the builder: header and filter fit what is left.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 
 use watershed_schema::wire::{Fields, Malformed, Raw};
 use watershed_schema::{
@@ -32,6 +33,7 @@ pub(super) fn suspects(pass: &Pass<'_>, batch: &EventBatch) -> Result<Vec<bool>,
 
 /// Most parts need one look at their bytes; ids are full of digits, so that a second one may follow.
 fn is_part_suspect(pass: &Pass<'_>, part: &[u8], all: &Projection) -> Result<bool, Malformed> {
+    watershed_work::spend(part.len());
     if pass.rules.names.no_column() && !pass.suspects(part) {
         return Ok(false);
     }
@@ -68,14 +70,13 @@ pub(super) fn rebuilt(
     let mut builder = BatchBuilder::new(batch.tenant().clone(), batch.body().len());
     let mut known = HashMap::new();
     for (Row { shared, own }, suspect) in batch.rows().zip(suspects) {
-        let mut place = None;
-        if let Some(part) = shared {
+        if let Some(part) = shared
+            && let Entry::Vacant(entry) = known.entry(part.as_ptr())
+        {
             let columns = columns(part, &all)?;
-            let redacted = known
-                .entry(part.as_ptr())
-                .or_insert_with(|| builder.shared(|row| redact(pass, &columns, row)));
-            place = Some(*redacted);
+            entry.insert(builder.shared(|row| redact(pass, &columns, row)));
         }
+        let place = shared.map(|part| known[&part.as_ptr()]);
         let columns = columns(own, &all)?;
         builder.row(place, |row| {
             if *suspect {
@@ -89,6 +90,7 @@ pub(super) fn rebuilt(
 }
 
 pub(super) fn columns<'a>(part: &'a [u8], all: &Projection) -> Result<Columns<'a>, Malformed> {
+    watershed_work::spend(part.len());
     let mut columns = Vec::new();
     Row {
         shared: None,
