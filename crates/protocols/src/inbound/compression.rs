@@ -1,6 +1,6 @@
 //! Decompression in steps, each of which is reserved first and lets other tasks run.
 
-use std::io::Read;
+use std::io::{self, BufRead, ErrorKind, Read};
 
 use bytes::Bytes;
 use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
@@ -13,6 +13,8 @@ use watershed_service::Refusal;
 
 const STEP_BYTES_MIN: usize = 4 << 10;
 const STEP_BYTES_MAX: usize = 512 << 10;
+/// The input of a step. Empty blocks take time, and have no output.
+const INPUT_BYTES: usize = 64 << 10;
 /// Three bytes of Snappy copy at most 64.
 const SNAPPY_RATIO_MAX: usize = 22;
 
@@ -52,6 +54,26 @@ impl Compression {
         }
     }
 
+    /// A reader of the plain bytes, which fails with `WouldBlock` after each `step_bytes` of `body`.
+    fn decoder(self, body: &[u8], step_bytes: usize) -> io::Result<Box<dyn Read + Send + '_>> {
+        let input = Steps {
+            rest: body,
+            left: step_bytes,
+            step_bytes,
+        };
+        Ok(match self {
+            Self::Identity => Box::new(input),
+            Self::Gzip => Box::new(MultiGzDecoder::new(input)),
+            Self::Deflate => Box::new(ZlibDecoder::new(input)),
+            Self::Zstd => Box::new(zstd::Decoder::with_buffer(input)?),
+            // The header 0x11 asks for a window of up to 1 GiB, which RFC 7932 does not allow.
+            Self::Brotli if body.first().is_some_and(|header| header & 0x7f == 0x11) => {
+                return Err(io::Error::other("its window is too large"));
+            }
+            Self::Brotli => Box::new(brotli::Decompressor::new(input, STEP_BYTES_MIN)),
+        })
+    }
+
     /// Decompresses `body` to at most `bytes_max` bytes.
     pub(crate) async fn decompress(
         self,
@@ -65,17 +87,10 @@ impl Compression {
                 self.as_str()
             ))
         };
-        let mut decoder: Box<dyn Read + Send> = match self {
-            Self::Identity => return Ok(body),
-            Self::Gzip => Box::new(MultiGzDecoder::new(&*body)),
-            Self::Deflate => Box::new(ZlibDecoder::new(&*body)),
-            Self::Zstd => Box::new(zstd::Decoder::with_buffer(&*body).map_err(invalid)?),
-            // The header 0x11 asks for a window of up to 1 GiB, which RFC 7932 does not allow.
-            Self::Brotli if body.first().is_some_and(|header| header & 0x7f == 0x11) => {
-                return Err(invalid(std::io::Error::other("its window is too large")));
-            }
-            Self::Brotli => Box::new(brotli::Decompressor::new(&*body, STEP_BYTES_MIN)),
-        };
+        if self == Self::Identity {
+            return Ok(body);
+        }
+        let mut decoder = self.decoder(&body, INPUT_BYTES).map_err(invalid)?;
         let mut plain = Buffer::new(&limits.memory, bytes_max + 1);
         // The window of zstd or Brotli can be as large as its output.
         let mut window = limits.memory.empty(Purpose::Ingest);
@@ -86,15 +101,19 @@ impl Compression {
                 .min(bytes_max + 1 - plain.data.len());
             plain.reserve(step).await?;
             if matches!(self, Self::Zstd | Self::Brotli) {
-                window.grow(step).await?;
+                let more = (plain.data.len() + step).saturating_sub(window.bytes());
+                window.grow(more).await?;
             }
             let read = decoder
                 .by_ref()
                 .take(step as u64)
                 .read_to_end(&mut plain.data);
-            if read.map_err(invalid)? < step {
-                return Ok(plain.freeze());
-            }
+            let is_long = match read {
+                Ok(bytes) if bytes < step => return Ok(plain.freeze()),
+                Ok(_) => step == STEP_BYTES_MAX,
+                Err(error) if error.kind() == ErrorKind::WouldBlock => true,
+                Err(error) => return Err(invalid(error)),
+            };
             if plain.data.len() > bytes_max {
                 let size = format!(
                     "{} bytes of {} that expand beyond the limit",
@@ -103,10 +122,40 @@ impl Compression {
                 );
                 return Err(limits.too_large(&size, bytes_max));
             }
-            if step == STEP_BYTES_MAX {
+            if is_long {
                 tokio::task::yield_now().await;
             }
         }
+    }
+}
+
+/// Bytes that pause between steps. All decoders can continue after that.
+struct Steps<'a> {
+    rest: &'a [u8],
+    left: usize,
+    step_bytes: usize,
+}
+
+impl BufRead for Steps<'_> {
+    fn fill_buf(&mut self) -> io::Result<&[u8]> {
+        if self.left == 0 && !self.rest.is_empty() {
+            self.left = self.step_bytes;
+            return Err(ErrorKind::WouldBlock.into());
+        }
+        Ok(&self.rest[..self.left.min(self.rest.len())])
+    }
+
+    fn consume(&mut self, bytes: usize) {
+        self.rest = &self.rest[bytes..];
+        self.left -= bytes;
+    }
+}
+
+impl Read for Steps<'_> {
+    fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
+        let bytes = self.fill_buf()?.read(to)?;
+        self.consume(bytes);
+        Ok(bytes)
     }
 }
 
@@ -135,4 +184,56 @@ pub(super) async fn snappy(
     let decoded = snap::raw::Decoder::new().decompress(body, &mut plain.data);
     decoded.map_err(|error| invalid(error.to_string()))?;
     Ok(plain.freeze())
+}
+
+#[cfg(test)]
+mod tests {
+    use flate2::bufread::{GzEncoder, ZlibEncoder};
+
+    use super::*;
+
+    fn all(mut reader: impl Read) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        reader.read_to_end(&mut bytes).unwrap();
+        bytes
+    }
+
+    #[test]
+    fn decoders_pause_after_each_step_of_input_and_lose_nothing() {
+        let mut random = fastrand::Rng::with_seed(1);
+        let text = Vec::from_iter((0..3_000).map(|_| random.u8(b'a'..b'f')));
+        let (first, second) = text.split_at(1_000);
+        let gzip = |part| all(GzEncoder::new(part, flate2::Compression::fast()));
+        let zstd = |part| zstd::bulk::compress(part, 1).unwrap();
+        for (compression, body) in [
+            (
+                Compression::Gzip,
+                [gzip(first), gzip(&[]).repeat(50), gzip(second)].concat(),
+            ),
+            (
+                Compression::Zstd,
+                [zstd(first), zstd(&[]).repeat(50), zstd(second)].concat(),
+            ),
+            (
+                Compression::Deflate,
+                all(ZlibEncoder::new(&*text, flate2::Compression::fast())),
+            ),
+            (
+                Compression::Brotli,
+                all(brotli::CompressorReader::new(&*text, 4096, 5, 22)),
+            ),
+        ] {
+            for step_bytes in (1..30).chain([500]) {
+                let mut decoder = compression.decoder(&body, step_bytes).unwrap();
+                let (mut plain, mut pauses) = (Vec::new(), 0);
+                while let Err(error) = decoder.read_to_end(&mut plain) {
+                    assert_eq!(error.kind(), ErrorKind::WouldBlock, "{compression:?}");
+                    pauses += 1;
+                }
+                assert!(plain == text, "{compression:?} in steps of {step_bytes}");
+                // The reader of gzip meets a pause of its first header before it is called.
+                assert!(pauses + 2 >= body.len() / step_bytes, "{compression:?}");
+            }
+        }
+    }
 }

@@ -14,7 +14,8 @@ use tonic::Status;
 
 use super::compression::Compression;
 use super::receiver::{BodyLimits, Receiver};
-use watershed_service::Refusal;
+use watershed_schema::wire::Fields;
+use watershed_service::{Refusal, SOURCE_MAPS_MAX};
 
 const PREFIX_BYTES: usize = 5;
 /// The largest message of methods that neither ingest nor upload.
@@ -70,6 +71,7 @@ pub fn whole_messages(request: &mut Request, limits: Arc<BodyLimits>) -> Result<
         } else {
             COMMAND_BYTES_MAX
         },
+        is_upload: path == UPLOAD,
         retained: (!is_ingest).then(|| Arc::clone(&retained)),
         receiver: Receiver::new(std::mem::take(request.body_mut())),
         compression,
@@ -102,12 +104,25 @@ pub(crate) fn messages(body: Body) -> BoxStream<'static, Result<Bytes, Status>> 
     messages.boxed()
 }
 
+/// An empty file has two bytes in the message and far more in memory, so the files are counted first.
+fn check_upload(message: &[u8]) -> Result<(), Refusal> {
+    let mut fields = Fields::new(message);
+    // Besides the release and the service.
+    match std::iter::from_fn(|| fields.next_field().ok()?).nth(SOURCE_MAPS_MAX + 2) {
+        Some(_) => Err(Refusal::Invalid(format!(
+            "files: too many, limit {SOURCE_MAPS_MAX}"
+        ))),
+        None => Ok(()),
+    }
+}
+
 struct Reader {
     receiver: Receiver,
     limits: Arc<BodyLimits>,
     compression: Compression,
     bytes_max: usize,
     is_stream: bool,
+    is_upload: bool,
     is_first: bool,
     /// The message whose prefix was the last chunk.
     announced: Option<Bytes>,
@@ -125,6 +140,9 @@ impl Reader {
         let Some(message) = self.next_message().await? else {
             return Ok(None);
         };
+        if self.is_upload {
+            check_upload(&message)?;
+        }
         if let Some(retained) = self.retained.take() {
             retained.get_or_init(|| message.clone());
         }
