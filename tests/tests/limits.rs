@@ -8,6 +8,7 @@ mod browsers;
 mod connections;
 mod long;
 mod messages;
+mod products;
 mod requests;
 mod streams;
 

@@ -1,3 +1,4 @@
 //! Long tests, which the gate leaves to the rotation.
 
 mod enlarged;
+mod products;
