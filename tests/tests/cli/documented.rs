@@ -154,20 +154,31 @@ fn commands_in_the_docs_run() {
     assert_all_run(pages.map(|page| script_of(&page.unwrap().path())));
 }
 
-/// They stand for programs that were written against 0.1.2, so they must compile as they were.
-/// Show a new API in a new example.
+/// They stand for programs that were written against a release, so they must compile and run as they
+/// were. Show or test a new API in a new file. `client::typescript` and `ingest::worker_example` run
+/// those in TypeScript.
 #[test]
-fn examples_of_the_released_client_are_unchanged() {
+fn programs_for_the_released_clients_are_unchanged() {
     let released = [
-        ("publish", 0xf7d4_b3bb),
-        ("query", 0x2241_979c),
-        ("service", 0x7c89_b58b),
-        ("subscribe", 0x38da_d888),
-        ("trace", 0x050a_06eb),
+        // 0.1.2
+        ("crates/client/examples/publish.rs", 0xf7d4_b3bb),
+        ("crates/client/examples/query.rs", 0x2241_979c),
+        ("crates/client/examples/service.rs", 0x7c89_b58b),
+        ("crates/client/examples/subscribe.rs", 0x38da_d888),
+        ("crates/client/examples/trace.rs", 0x050a_06eb),
+        // 0.1.3
+        ("crates/client/examples/manage.rs", 0x2b61_c113),
+        ("clients/typescript/test/reading.test.mjs", 0x389e_289d),
+        ("clients/typescript/test/sending.test.mjs", 0x0829_d127),
+        ("clients/typescript/test/types.ts", 0xd6e5_9ceb),
+        ("examples/worker/src/cart.ts", 0x783c_2f6e),
+        ("examples/worker/src/shop.ts", 0x1f65_ba77),
+        ("examples/worker/src/tail.ts", 0x6e56_7dc2),
+        ("examples/worker/src/watershed.ts", 0x04bf_c930),
     ];
-    for (name, checksum) in released {
-        let source = std::fs::read(format!("{ROOT}/crates/client/examples/{name}.rs")).unwrap();
-        assert_eq!(crc32fast::hash(&source), checksum, "{name}.rs was changed");
+    for (file, checksum) in released {
+        let source = std::fs::read(format!("{ROOT}/{file}")).unwrap();
+        assert_eq!(crc32fast::hash(&source), checksum, "{file} was changed");
     }
 }
 
@@ -175,11 +186,20 @@ fn examples_of_the_released_client_are_unchanged() {
 fn examples_of_the_released_client_run() {
     let script = format!(
         "cd {:?}; ./publish; ./query; ./trace $(watershed send 2>&1 | grep -oE '[0-9a-f]{{32}}')
-        head -1 <(./subscribe)",
+        ./manage; head -1 <(./subscribe)",
         target().join("debug/examples")
     );
     let output = run(&script).unwrap();
-    for expected in ["accepted: 1", "| trace ", ") ms", "/1 "] {
+    for expected in [
+        "accepted: 1",
+        "| trace ",
+        ") ms",
+        "/1 ",
+        "level:debug",
+        "map: app.js of 1.4.0",
+        "deleted maps: 1",
+        "running deletions: 0",
+    ] {
         assert!(output.contains(expected), "{expected}: {output}");
     }
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use futures::TryStreamExt as _;
 use tonic::Code;
-use watershed_client::{Filter, Item, Start};
+use watershed_client::{Filter, Item, SourceMapFile, Start, UploadSourceMapsRequest};
 use watershed_test_support::process::Process;
 use watershed_tests::authority::Authority;
 use watershed_tests::{answered, curl, until};
@@ -57,9 +57,41 @@ async fn restart(fleet: &mut Fleet, index: usize, batches: &mut u64, change: imp
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn upgrade_with_the_clusters_catalog_keeps_events_keys_and_objects() {
+async fn upgrade_from_the_last_release_keeps_events_keys_and_objects() {
+    const POLICY: &str = r#"rules: [{ name: noise, where: "event_name:Noise", drop: true }]"#;
+    // All nodes have a policy and a source map, whichever release has stored them.
+    let on_mixed_cluster = async |nodes: &[Node]| {
+        for writer in [&nodes[0], &nodes[2]] {
+            let (client, release) = (writer.client().await, writer.number().await);
+            let policy = answered(async || client.policies().apply(POLICY).await).await;
+            let upload = UploadSourceMapsRequest {
+                release: release.clone(),
+                files: vec![SourceMapFile {
+                    script: "app.js".to_owned(),
+                    map: r#"{"version":3,"sources":["a.js"],"names":[],"mappings":"AAAA"}"#.into(),
+                }],
+                ..Default::default()
+            };
+            answered(async || client.source_maps().upload(upload.clone()).await).await;
+            for node in nodes {
+                let client = node.client().await;
+                until("the policy and the map", async || {
+                    let stored = answered(async || client.policies().get().await).await;
+                    let maps = answered(async || client.source_maps().list().await).await;
+                    stored.version == policy.version
+                        && maps.iter().any(|map| map.release == release)
+                })
+                .await;
+            }
+        }
+    };
+    upgrade_with_the_clusters_catalog("7679caa", on_mixed_cluster).await;
+}
+
+/// `on_mixed_cluster` runs while only the last node has the released binary.
+async fn upgrade_with_the_clusters_catalog(commit: &str, on_mixed_cluster: impl AsyncFn(&[Node])) {
     let (mut fleet, mut batches) = (Fleet::new(3).await, 1);
-    let released = watershed_tests::released::binary("6d4bc65", fleet.path("released"));
+    let released = watershed_tests::released::binary(commit, fleet.path("released"));
     for node in &mut fleet.nodes {
         node.binary.clone_from(&released);
     }
@@ -79,12 +111,7 @@ async fn upgrade_with_the_clusters_catalog_keeps_events_keys_and_objects() {
     drop(events);
     for index in 0..3 {
         if index == 2 {
-            let cluster = fleet.nodes[0].client().await.cluster();
-            assert_refused(
-                cluster.set_shards(5).await,
-                Code::Unavailable,
-                "upgrade or remove node",
-            );
+            on_mixed_cluster(&fleet.nodes).await;
         }
         restart(&mut fleet, index, &mut batches, |node| {
             node.binary = binary();
@@ -163,6 +190,19 @@ fn assert_versions(node: &Node, nodes: [&str; 3], minimum: &str) {
 
 mod long {
     use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn upgrade_with_objects_enables_more_shards_after_the_last_node() {
+        upgrade_with_the_clusters_catalog("6d4bc65", async |nodes: &[Node]| {
+            let cluster = nodes[0].client().await.cluster();
+            assert_refused(
+                cluster.set_shards(5).await,
+                Code::Unavailable,
+                "upgrade or remove node",
+            );
+        })
+        .await;
+    }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn upgrade_from_the_released_binary_loses_nothing() {

@@ -1,10 +1,11 @@
-//! Data folders and backups that the releases 6210f52 (format 2) and 6d4bc65 (format 3) wrote.
-//! The nodes were ended by `kill -9`.
+//! Data folders and backups that the releases 6210f52 (format 2), 6d4bc65 (format 3) and 7679caa
+//! (format 4) wrote. The nodes were ended by `kill -9`.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
+use serde_json::json;
 use watershed_tests::curl;
 use watershed_tests::pyiceberg::read_table;
 use watershed_tests::server::Server;
@@ -57,7 +58,7 @@ fn assert_complete(root: &Root, data: &str) {
     }
     assert_eq!(
         read_table(Path::new(data), "events_globex")["iceberg"]["tenants"],
-        serde_json::json!(["globex"])
+        json!(["globex"])
     );
     let server = start(data, &[TWO_SHARDS]);
     let key = fs::read_to_string(root.path("acme-query.key")).expect("reads");
@@ -128,4 +129,69 @@ fn format_3_backup_is_restored_and_continued() {
     let root = sample(3);
     restore_and_continue(&root);
     assert_objects_and_person(&root.path("restored"));
+}
+
+/// The policy and the source map apply to new events, which go to the shards that `acme` had.
+fn assert_policy_map_and_routing(data: &str) {
+    let server = start(data, &WITH_ADMIN);
+    let environment = [
+        ("WATERSHED_ENDPOINT", &*server.grpc),
+        ("WATERSHED_KEY", ADMIN),
+        ("WATERSHED_TENANT", "acme"),
+    ];
+    let cli = |arguments: &[&str]| watershed(0, arguments, &environment);
+    let cluster = json_of(&cli(&["cluster", "status", "--json"]));
+    assert_eq!(cluster["shards"], 4);
+    assert_eq!(cluster["tenants"][0]["tenant"], "acme");
+    assert_eq!(cluster["tenants"][0]["shards"], json!([2, 0, 1]));
+    assert_contains(&cli(&["policies", "get"]), "event_name:Noise");
+    assert_contains(&cli(&["sourcemaps", "list"]), "kept.js");
+
+    let text = |key, value| json!({ "key": key, "value": { "stringValue": value } });
+    let stack = "Error: new\n    at a (https://shop.example/kept.js:1:1)";
+    let error = json!({ "resourceLogs": [{
+        "resource": { "attributes": [text("service.name", "new"), text("service.version", "1.0.0")] },
+        "scopeLogs": [{ "logRecords": [{
+            "attributes": [text("exception.type", "Error"), text("exception.stacktrace", stack)],
+        }] }],
+    }] });
+    let key = format!("x-api-key: {ADMIN}");
+    for (path, body) in [
+        ("logs", error),
+        ("track", json!({ "userId": "new", "event": "Noise" })),
+        ("track", json!({ "userId": "new", "event": "Signal" })),
+    ] {
+        let (url, body) = (format!("{}/v1/{path}", server.http), body.to_string());
+        let headers = ["-H", &key, "-H", "x-scope-orgid: acme"];
+        run(
+            "curl",
+            &[&["-sSf", &url, "--json", &body], &headers[..]].concat(),
+        );
+    }
+    let query = |sql| cli(&["query", "--format", "csv", sql]);
+    assert_contains(
+        &query("SELECT string_agg(event_name, ' ') FROM events WHERE actor_id = 'new'"),
+        "\nSignal\n",
+    );
+    assert_contains(
+        &query("SELECT error_stack FROM events WHERE service_name = 'new'"),
+        "src/kept.js:1:1",
+    );
+}
+
+#[test]
+fn format_4_opens_with_its_policy_source_map_and_routing() {
+    let root = sample(4);
+    let data = root.path("data");
+    assert_complete(&root, &data);
+    assert_objects_and_person(&data);
+    assert_policy_map_and_routing(&data);
+}
+
+#[test]
+fn format_4_backup_is_restored_and_continued() {
+    let root = sample(4);
+    restore_and_continue(&root);
+    assert_objects_and_person(&root.path("restored"));
+    assert_policy_map_and_routing(&root.path("restored"));
 }
