@@ -49,11 +49,11 @@ use catch_up::CatchUp;
 use types::{Command, Types};
 
 const HEARTBEAT_MS: u64 = 100;
-/// The heartbeat interval given to openraft, which only waits this long for an answer: heartbeats come from [`Pulse`].
+/// The heartbeat interval given to openraft, which logs a later answer and still counts it. Heartbeats come from [`Pulse`].
 const CLOCK_MS: u64 = 390;
 const ELECTION_MIN_MS: u64 = 400;
 const ELECTION_MAX_MS: u64 = 800;
-/// The receiver's disk takes part in it; openraft's own 200 ms are for a network.
+/// The receiver's disk takes part in it; openraft's own 200 ms are for a network. A call gets three quarters of it.
 const SNAPSHOT_MS: u64 = 4_000;
 const PURGE_DEADLINE: Duration = Duration::from_secs(10);
 
@@ -110,6 +110,9 @@ pub enum GroupError {
     /// The replica accepts no more entries until its disk completes a write.
     #[error("the disk does not complete writes")]
     DiskStalled,
+    /// The replica has not answered the entries and snapshots that it has received.
+    #[error("the replica is busy with earlier entries")]
+    Busy,
     /// The replica started with an empty log, and does not vote before it has all committed entries.
     #[error("the replica does not vote until it has caught up")]
     CatchingUp,
@@ -139,6 +142,8 @@ pub struct Replica {
 pub struct Group {
     raft: Raft<Types, machine::RaftMachine>,
     inbound: inbound::Inbound,
+    /// Bytes of received calls that may wait for openraft.
+    receiving: Arc<tokio::sync::Semaphore>,
     point: machine::SnapshotPoint,
     heart: Arc<pulse::Heart>,
     catch_up: Arc<CatchUp>,
@@ -160,10 +165,9 @@ impl Group {
             transport,
             pulse,
         } = replica;
-        let log = log::Log::new(Arc::clone(&store));
-        log.finish_purge().map_err(|error| stopped(&error))?;
+        let log = log::Log::open(Arc::clone(&store), node).map_err(|error| stopped(&error))?;
         let point = machine::SnapshotPoint::default();
-        let opened = machine::RaftMachine::open(Arc::clone(&store), state, point.clone());
+        let opened = machine::RaftMachine::open(log.clone(), state, point.clone());
         let machine = opened.map_err(|error| stopped(&error))?;
         let peers = network::Network::new(Arc::clone(&transport), group);
         let catch_up = CatchUp::open(Arc::clone(&store)).await;
@@ -185,6 +189,7 @@ impl Group {
         Ok(Self {
             raft,
             inbound: inbound::Inbound::default(),
+            receiving: Arc::new(tokio::sync::Semaphore::new(receive::WAITING_BYTES_MAX)),
             point,
             heart,
             catch_up,
@@ -428,11 +433,10 @@ fn config(group: GroupId) -> Config {
         snapshot_policy: SnapshotPolicy::Never,
         // A node that was cut off must not depose a leader that the others follow.
         enable_pre_vote: Some(true),
-        // Entries are sent before they are durable here. A leader that restarts may lack some that others have, and in
-        // its old term it would give their places to other entries: the logs would differ at equal terms.
+        // A leader that restarts would campaign at once and without a pre-vote, which deposes its successor.
         enable_leader_restore: Some(false),
-        // A follower that lacks what it had acknowledged is sent it again. Else openraft panics: the leader would die of
-        // another node's disk, or of an append that overtook another.
+        // A follower that lacks what it had acknowledged is sent it again. Otherwise it would never catch up, and in a
+        // debug build its leader would panic.
         allow_log_reversion: Some(true),
         max_in_snapshot_log_to_keep: u64::MAX,
         ..Config::default()

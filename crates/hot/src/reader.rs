@@ -77,6 +77,10 @@ pub(crate) fn records(
             break;
         }
         records.push(record);
+        // The next step would load another payload.
+        if bytes > bytes_max {
+            break;
+        }
     }
     Ok(records)
 }

@@ -158,6 +158,12 @@ impl Node {
         .await;
     }
 
+    /// The peak of the resident memory since the last start.
+    pub(crate) fn peak_memory_mib(&self) -> u64 {
+        let process = self.process.as_ref().expect("it was started");
+        process.peak_memory_mib().expect("it is running")
+    }
+
     pub(crate) fn signal(&self, name: &str) {
         let process = self.process.as_ref().expect("it was started");
         process.signal(name).expect("sent");

@@ -2,5 +2,6 @@
 
 mod availability;
 mod full;
+mod large_log;
 mod readiness;
 mod retries;

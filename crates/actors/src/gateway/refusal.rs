@@ -53,6 +53,7 @@ pub(super) fn of_group(error: GroupError) -> PeerRefusal {
         GroupError::Lagging { .. }
         | GroupError::Unresponsive { .. }
         | GroupError::DiskStalled
+        | GroupError::Busy
         | GroupError::CatchingUp
         | GroupError::HasLeader
         | GroupError::MembershipBusy => Reason::Busy,

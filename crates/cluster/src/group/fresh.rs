@@ -7,7 +7,7 @@ use std::sync::Arc;
 use openraft::EntryPayload;
 use parking_lot::{Mutex, MutexGuard};
 
-use super::types::LogEntry;
+use super::types::{LogEntry, outline};
 
 /// Bytes of durable entries that are kept; what is not durable yet is kept whatever its size.
 const DURABLE_BYTES_MAX: usize = 2 * 1024 * 1024;
@@ -22,6 +22,8 @@ struct State {
     bytes: usize,
     /// Entries below this index are durable.
     durable: u64,
+    /// The [`outline`]s of the entries that this replica has appended as the leader and not applied yet.
+    proposed: VecDeque<LogEntry>,
 }
 
 impl Fresh {
@@ -34,6 +36,27 @@ impl Fresh {
         let mut state = self.state();
         state.bytes += entries.iter().map(bytes_of).sum::<usize>();
         state.entries.extend(entries.iter().cloned());
+    }
+
+    /// Notes that proposers may wait for these entries, also after they have left the memory.
+    pub(crate) fn propose(&self, entries: &[LogEntry]) {
+        self.state().proposed.extend(entries.iter().map(outline));
+    }
+
+    /// The proposed entries in `[from, to)`.
+    pub(crate) fn proposed(&self, from: u64, to: u64) -> Vec<LogEntry> {
+        let proposed = &self.state().proposed;
+        let start = proposed.partition_point(|entry| entry.log_id.index < from);
+        let inside = proposed
+            .range(start..)
+            .take_while(|entry| entry.log_id.index < to);
+        inside.cloned().collect()
+    }
+
+    /// No proposer waits for the entries up to and with `last`.
+    pub(crate) fn answered(&self, last: u64) {
+        let proposed = &mut self.state().proposed;
+        proposed.drain(..proposed.partition_point(|entry| entry.log_id.index <= last));
     }
 
     /// Everything below `end` is durable: the oldest may go.
@@ -58,12 +81,14 @@ impl Fresh {
     pub(crate) fn truncate(&self, from: u64) {
         let mut state = self.state();
         state.durable = state.durable.min(from);
+        state.proposed.retain(|entry| entry.log_id.index < from);
         state.entries.retain(|entry| entry.log_id.index < from);
         state.bytes = state.entries.iter().map(bytes_of).sum();
     }
 
     /// Entries up to and with `last` are gone.
     pub(crate) fn purge(&self, last: u64) {
+        self.answered(last);
         let mut state = self.state();
         state.entries.retain(|entry| entry.log_id.index > last);
         state.bytes = state.entries.iter().map(bytes_of).sum();
@@ -84,7 +109,7 @@ impl Fresh {
             .collect()
     }
 
-    /// Index behind which everything is here, if anything is.
+    /// The last entry of the log, if it is here.
     pub(crate) fn last(&self) -> Option<LogEntry> {
         self.state().entries.back().cloned()
     }

@@ -1,6 +1,10 @@
 //! A [`ReplicaStore`] as openraft's log.
 //!
 //! The vote, the snapshot and the purge point are small JSON values, written in order with the log.
+//!
+//! The log may be larger than the memory, and openraft limits what it reads by entries or not at all.
+//! It therefore gets commands only to send them. Otherwise it gets [`unread`] entries in their place,
+//! and the state machine reads them in pieces.
 
 use std::fmt::Debug;
 use std::io;
@@ -9,44 +13,60 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::channel::oneshot;
-use futures::stream::{self, Stream, TryStreamExt as _};
+use futures::stream::{self, Stream};
 use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::{LogState, OptionalSend, RaftLogReader};
 use serde::de::DeserializeOwned;
-use watershed_schema::Lsn;
+use watershed_schema::{Lsn, NodeId};
 
 use super::fresh::{Fresh, bytes_of};
 use super::liveness::Writes;
 use super::storage::{Done, ReplicaStore};
-use super::types::{LogEntry, Position, Types, Vote, json, position, to_entry, to_record};
+use super::types::{
+    LogEntry, Position, Types, Vote, json, outline, position, to_entry, to_record, unread,
+};
 use crate::transport::SHARED_BODY_BYTES_MAX;
 
 pub(super) const VOTE: &str = "raft.vote";
 pub(crate) const PURGED: &str = "raft.purged";
 /// Bytes of entries that go into one append: a body has a head, too.
 const APPEND_BYTES: usize = SHARED_BODY_BYTES_MAX - 1024;
-/// Bytes of the log that are read at a time to be applied.
-const PIECE_BYTES: usize = 4 * 1024 * 1024;
+/// Bytes of the log that are read at a time, unless one entry is larger.
+pub(super) const PIECE_BYTES: usize = 4 * 1024 * 1024;
 
 /// The log of one replica.
 #[derive(Clone)]
 pub(crate) struct Log {
-    store: Arc<dyn ReplicaStore>,
-    fresh: Fresh,
+    pub(super) store: Arc<dyn ReplicaStore>,
+    pub(super) fresh: Fresh,
+    node: NodeId,
+    /// Whether the last vote is for another node, so that new entries are not proposed here.
+    is_following: bool,
     pub(super) writes: Arc<Writes>,
 }
 
 impl Log {
-    pub(crate) fn new(store: Arc<dyn ReplicaStore>) -> Self {
-        Self {
+    pub(crate) fn open(store: Arc<dyn ReplicaStore>, node: NodeId) -> io::Result<Self> {
+        let mut log = Self {
             store,
             fresh: Fresh::default(),
+            node,
+            is_following: false,
             writes: Arc::default(),
+        };
+        if let Some(vote) = log.stored(VOTE)? {
+            log.note_vote(&vote);
         }
+        log.finish_purge()?;
+        Ok(log)
+    }
+
+    fn note_vote(&mut self, vote: &Vote) {
+        self.is_following = vote.leader_id.voted_for != self.node.0;
     }
 
     /// Deletes the entries that a crash left between saving the purge point and purging.
-    pub(super) fn finish_purge(&self) -> io::Result<()> {
+    fn finish_purge(&self) -> io::Result<()> {
         let Some(purged) = self.stored::<Position>(PURGED)? else {
             return Ok(());
         };
@@ -58,7 +78,7 @@ impl Log {
     }
 
     /// Entries `[from, to)`, up to `bytes_max`, at least one: from memory what is there.
-    fn read(&self, from: u64, to: u64, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
+    pub(super) fn read(&self, from: u64, to: u64, bytes_max: usize) -> io::Result<Vec<LogEntry>> {
         let fresh = self.fresh.range(from, to);
         let on_disk = fresh.first().map_or(to, |first| first.log_id.index);
         if from >= on_disk {
@@ -71,6 +91,21 @@ impl Log {
             .chain(fresh.into_iter().filter(|_| whole).map(Ok))
             .collect();
         Ok(cut(entries?, bytes_max))
+    }
+
+    /// The entries of `[from, to)` that openraft must see applied: those with a proposer, and the last.
+    /// Only an unread entry follows a gap, because a leader begins with a blank one.
+    fn awaited(&self, from: u64, to: u64) -> io::Result<Vec<LogEntry>> {
+        let mut awaited = self.fresh.proposed(from, to);
+        if from < to
+            && awaited
+                .last()
+                .is_none_or(|entry| entry.log_id.index + 1 < to)
+        {
+            let last = self.read(to - 1, to, 0)?;
+            awaited.extend(last.iter().map(|entry| unread(entry.log_id)));
+        }
+        Ok(awaited)
     }
 
     fn stored<T: DeserializeOwned>(&self, key: &str) -> io::Result<Option<T>> {
@@ -121,12 +156,18 @@ pub(crate) async fn put(store: &dyn ReplicaStore, key: &str, value: Bytes) -> io
 }
 
 impl RaftLogReader<Types> for Log {
+    /// At a start, openraft searches the whole log for terms and memberships, 64 entries at a time.
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
     ) -> io::Result<Vec<LogEntry>> {
-        let (from, to) = bounds(&range);
-        self.read(from, to, usize::MAX)
+        let ((mut from, to), mut entries) = (bounds(&range), Vec::new());
+        while from < to {
+            let piece = self.read(from, to, PIECE_BYTES)?;
+            from = piece.last().map_or(to, |last| last.log_id.index + 1);
+            entries.extend(piece.iter().map(outline));
+        }
+        Ok(entries)
     }
 
     /// Reads the entries of one append. A lagging follower gets many small bodies instead of a few huge ones.
@@ -134,7 +175,7 @@ impl RaftLogReader<Types> for Log {
         self.read(from, to, APPEND_BYTES)
     }
 
-    /// A long log is applied a piece at a time: after a restart it may be larger than the memory.
+    /// openraft collects this stream before it applies it, and after a start the range is the whole log.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -142,21 +183,12 @@ impl RaftLogReader<Types> for Log {
     where
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
-        let (log, (from, to)) = (self.clone(), bounds(&range));
-        let pieces = stream::try_unfold(from, move |from| {
-            let piece = if from < to {
-                log.read(from, to, PIECE_BYTES)
-            } else {
-                Ok(Vec::new())
-            };
-            let next = |piece: &Vec<LogEntry>| piece.last().map(|last| last.log_id.index + 1);
-            std::future::ready(piece.map(|piece| next(&piece).map(|next| (piece, next))))
-        });
-        Box::pin(
-            pieces
-                .map_ok(|piece| stream::iter(piece.into_iter().map(Ok)))
-                .try_flatten(),
-        )
+        let (from, to) = bounds(&range);
+        let entries = match self.awaited(from, to) {
+            Ok(awaited) => awaited.into_iter().map(Ok).collect(),
+            Err(error) => vec![Err(error)],
+        };
+        stream::iter(entries)
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -182,6 +214,7 @@ impl RaftLogStorage<Types> for Log {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
+        self.note_vote(vote);
         self.writes.begin();
         let saved = put(&*self.store, VOTE, json(vote)).await;
         self.writes.end();
@@ -195,6 +228,9 @@ impl RaftLogStorage<Types> for Log {
     {
         let entries: Vec<LogEntry> = entries.into_iter().collect();
         self.fresh.append(&entries);
+        if !self.is_following {
+            self.fresh.propose(&entries);
+        }
         let (end, fresh) = (
             entries.last().map_or(0, |last| last.log_id.index + 1),
             self.fresh.clone(),
@@ -219,6 +255,7 @@ impl RaftLogStorage<Types> for Log {
         durable(|done| self.store.truncate_from(from, done)).await
     }
 
+    /// openraft handles no message of this group until the entries are deleted.
     async fn purge(&mut self, upto: Position) -> io::Result<()> {
         put(&*self.store, PURGED, json(&upto)).await?;
         self.fresh.purge(upto.index);

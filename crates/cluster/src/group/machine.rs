@@ -16,9 +16,11 @@ use tokio::sync::Mutex;
 use watershed_schema::{Lsn, Seq};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::log::{PURGED, durable, put};
+use super::log::{Log, PIECE_BYTES, PURGED, durable, put};
 use super::storage::{Base, ReplicaStore};
-use super::types::{Answer, Membership, Position, Types, json, kind_of, position};
+use super::types::{
+    Answer, Command, LogEntry, Membership, Position, Types, json, kind_of, position,
+};
 use crate::StateMachine;
 
 type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Types>;
@@ -129,7 +131,7 @@ impl SnapshotPoint {
 
 /// The state of one replica.
 pub(crate) struct RaftMachine {
-    store: Arc<dyn ReplicaStore>,
+    log: Log,
     state: Box<dyn StateMachine>,
     last: Option<Position>,
     /// Those that count from the last snapshot on, oldest first; never empty.
@@ -142,19 +144,19 @@ pub(crate) struct RaftMachine {
 impl RaftMachine {
     /// Starts from the kept snapshot, if there is one; the log does the rest.
     pub(crate) fn open(
-        store: Arc<dyn ReplicaStore>,
+        log: Log,
         state: Box<dyn StateMachine>,
         point: SnapshotPoint,
     ) -> io::Result<Self> {
         let mut machine = Self {
-            store,
+            log,
             state,
             last: None,
             memberships: vec![Membership::default()],
             point,
             keeping: Arc::default(),
         };
-        if let Some(kept) = kept(&*machine.store)? {
+        if let Some(kept) = kept(&*machine.log.store)? {
             machine.restore(&kept)?;
         }
         Ok(machine)
@@ -164,6 +166,43 @@ impl RaftMachine {
         self.state.restore(&kept.state)?;
         (self.last, self.memberships) = (kept.last, vec![kept.membership.clone()]);
         Ok(())
+    }
+
+    /// Applies the log up to and with the entry `last`, and returns the answer to that entry.
+    async fn apply_log(&mut self, last: u64) -> io::Result<Bytes> {
+        loop {
+            let next = self.last.map_or(0, |applied| applied.index + 1);
+            let piece = self.log.read(next, last + 1, PIECE_BYTES)?;
+            if piece.first().is_none_or(|first| first.log_id.index != next) {
+                return Err(io::Error::other(format!(
+                    "the committed entry {next} is not in the log"
+                )));
+            }
+            for entry in piece {
+                let is_last = entry.log_id.index == last;
+                let answer = self.apply_entry(entry)?;
+                if is_last {
+                    return Ok(answer);
+                }
+            }
+            // A long log must not keep heartbeats and health checks from this thread.
+            tokio::task::yield_now().await;
+        }
+    }
+
+    fn apply_entry(&mut self, entry: LogEntry) -> io::Result<Bytes> {
+        self.last = Some(entry.log_id);
+        match entry.payload {
+            EntryPayload::Blank => {}
+            EntryPayload::Normal(command) => {
+                let (lsn, kind) = (Lsn(entry.log_id.index), kind_of(command.kind));
+                return self.state.apply(lsn, kind, &command.payload);
+            }
+            EntryPayload::Membership(membership) => self
+                .memberships
+                .push(Membership::new(Some(entry.log_id), membership)),
+        }
+        Ok(Bytes::new())
     }
 
     fn membership(&self) -> &Membership {
@@ -193,6 +232,7 @@ impl RaftMachine {
             return Ok(last);
         }
         let record = self
+            .log
             .store
             .records(at, Lsn(at.0 + 1), usize::MAX)?
             .pop()
@@ -212,12 +252,12 @@ impl RaftMachine {
             });
         };
         let old =
-            kept(&*self.store)?.filter(|kept| kept.last.is_some_and(|last| last.index >= at.0));
+            kept(&*self.log.store)?.filter(|kept| kept.last.is_some_and(|last| last.index >= at.0));
         if let Some(old) = old {
             return Ok(old);
         }
         let (next_seq, state) = (
-            Some(self.store.next_seq_after(at)?),
+            Some(self.log.store.next_seq_after(at)?),
             self.state.snapshot(at)?,
         );
         Ok(StoredSnapshot {
@@ -262,20 +302,14 @@ impl RaftStateMachine<Types> for RaftMachine {
     {
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
-            self.last = Some(entry.log_id);
-            let answer = match entry.payload {
-                EntryPayload::Blank => Bytes::new(),
-                EntryPayload::Normal(command) => self.state.apply(
-                    Lsn(entry.log_id.index),
-                    kind_of(command.kind),
-                    &command.payload,
-                )?,
-                EntryPayload::Membership(membership) => {
-                    self.memberships
-                        .push(Membership::new(Some(entry.log_id), membership));
-                    Bytes::new()
+            let index = entry.log_id.index;
+            let answer = match &entry.payload {
+                EntryPayload::Normal(command) if *command == Command::UNREAD => {
+                    self.apply_log(index).await?
                 }
+                _ => self.apply_entry(entry)?,
             };
+            self.log.fresh.answered(index);
             if let Some(responder) = responder {
                 responder.send(Answer(answer));
             }
@@ -285,7 +319,7 @@ impl RaftStateMachine<Types> for RaftMachine {
 
     async fn get_snapshot_builder(&mut self) -> Builder {
         Builder {
-            store: Arc::clone(&self.store),
+            store: Arc::clone(&self.log.store),
             kept: Some(self.snapshot()),
             keeping: Arc::clone(&self.keeping),
         }
@@ -305,14 +339,14 @@ impl RaftStateMachine<Types> for RaftMachine {
                 (SNAPSHOT.to_owned(), kept.encode()),
                 (PURGED.to_owned(), json(&last)),
             ];
-            durable(|done| self.store.install(base, values, done)).await?;
+            durable(|done| self.log.store.install(base, values, done)).await?;
         }
         self.restore(&kept)
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
-        kept(&*self.store)?
-            .map(|kept| kept.snapshot(&*self.store))
+        kept(&*self.log.store)?
+            .map(|kept| kept.snapshot(&*self.log.store))
             .transpose()
     }
 }

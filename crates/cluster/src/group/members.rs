@@ -51,8 +51,9 @@ impl Group {
     /// becomes a learner.
     ///
     /// # Errors
-    /// Nothing was changed: [`GroupError::NotLeader`], [`GroupError::MembershipBusy`], [`GroupError::OneAtATime`],
-    /// [`GroupError::NotMember`] for a node that is no learner, [`GroupError::Lagging`] for one that is behind.
+    /// Nothing was changed: [`GroupError::OneAtATime`], [`GroupError::NotMember`] for a node that is no learner,
+    /// [`GroupError::Lagging`] for one that is behind.
+    /// The first of a change's two entries may be committed: [`GroupError::NotLeader`], [`GroupError::MembershipBusy`].
     /// Unknown outcome: [`GroupError::Unknown`], [`GroupError::Stopped`].
     pub async fn change_voters(&self, voters: BTreeSet<NodeId>) -> Result<(), GroupError> {
         let status = self.status();

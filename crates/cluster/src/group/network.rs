@@ -17,6 +17,7 @@ use openraft::{AnyError, EmptyNode, OptionalSend, RaftNetworkFactory, RaftNetwor
 use prost::Message;
 use watershed_schema::{GroupId, NodeId};
 
+pub(super) use self::pipeline::{WINDOW_BYTES, window_share};
 use super::types::{Position, Types, Vote};
 use super::wire::{
     self, Append, AppendResponse, Install, Outcome, RequestVote, StreamPosition, Transfer,
@@ -25,6 +26,7 @@ use super::wire::{
 use crate::transport::{Call, RaftCall, SHARED_BODY_BYTES_MAX, Transport, TransportError};
 
 /// An append waits for the other side's disk, so openraft's own limit (one heartbeat) would be too short.
+/// Heartbeats have it too: openraft sends a follower no further one until the last has ended.
 const APPEND_DEADLINE: Duration = Duration::from_secs(1);
 /// The slowest transfer of a snapshot that does not time out.
 const SNAPSHOT_BYTES_PER_SECOND: usize = 512 * 1024;

@@ -13,6 +13,7 @@ use openraft::type_config::alias::SnapshotMetaOf;
 use tokio::time::Instant;
 use watershed_schema::{GroupId, NodeId, Term};
 
+use super::network::{WINDOW_BYTES, window_share};
 use super::types::{Types, Vote, leader_of};
 use super::wire::{
     self, Append, AppendResponse, Install, Outcome, RequestVote, Transfer, Transferred, Voted,
@@ -21,14 +22,22 @@ use super::{Group, GroupError, stopped};
 use crate::transport::RaftCall;
 
 const READER_AGE_MAX: Duration = Duration::from_secs(3);
+/// A leader repeats what is not answered in time, and openraft queues calls by their number. It takes none while
+/// its state machine is 1 024 commits behind, as after a start with a long log.
+pub(super) const WAITING_BYTES_MAX: usize = 4 * WINDOW_BYTES as usize;
 
 impl Group {
     /// Carries out a call of another replica; the answer is for the transport to bring back. Calls of one sender may
     /// run at the same time and come in any order. An append is answered when its entries are durable here.
     ///
     /// # Errors
-    /// [`GroupError::BadMessage`] when the body is not understood or came too late, [`GroupError::Stopped`].
+    /// [`GroupError::BadMessage`] when the body is not understood or came too late, [`GroupError::Busy`],
+    /// [`GroupError::Stopped`].
     pub async fn receive(&self, kind: RaftCall, body: Bytes) -> Result<Bytes, GroupError> {
+        let _waiting = (!kind.is_urgent())
+            .then(|| self.receiving.try_acquire_many(window_share(&body)))
+            .transpose()
+            .map_err(|_full| GroupError::Busy)?;
         match kind {
             RaftCall::Append | RaftCall::AppendBulk | RaftCall::Heartbeat => {
                 self.receive_append(&body).await
@@ -54,7 +63,7 @@ impl Group {
 
     async fn receive_append(&self, body: &Bytes) -> Result<Bytes, GroupError> {
         let mut append: Append = wire::decode(body)?;
-        // The leader repeats what is not acknowledged, and every copy would wait in memory.
+        // The leader then backs off, instead of waiting for its deadline.
         if !append.items.is_empty() && self.is_stalled() {
             return Err(GroupError::DiskStalled);
         }

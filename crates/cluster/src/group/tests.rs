@@ -1,5 +1,6 @@
 //! The group's contract: openraft's own suite for the log, then what our users rely on.
 
+mod bounded;
 mod chaos;
 mod cluster;
 mod disk;
@@ -113,14 +114,14 @@ impl StoreBuilder<Types, log::Log, machine::RaftMachine> for Fresh {
     async fn build(
         &self,
     ) -> Result<((), log::Log, machine::RaftMachine), openraft::StorageError<Types>> {
-        let store: Arc<dyn ReplicaStore> = Arc::new(Memory::default());
+        let log = log::Log::open(Arc::new(Memory::default()), NodeId(0)).expect("nothing to read");
         let machine = machine::RaftMachine::open(
-            Arc::clone(&store),
+            log.clone(),
             Box::new(Journal::default()),
             machine::SnapshotPoint::default(),
         )
         .expect("nothing to read");
-        Ok(((), log::Log::new(store), machine))
+        Ok(((), log, machine))
     }
 }
 

@@ -16,6 +16,14 @@ pub(crate) struct Command {
     pub(crate) payload: Bytes,
 }
 
+impl Command {
+    /// Stands for an entry that stays in the log. To apply it is to apply the log up to that entry.
+    pub(crate) const UNREAD: Self = Self {
+        kind: u8::MAX,
+        payload: Bytes::new(),
+    };
+}
+
 impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "kind {} of {} bytes", self.kind, self.payload.len())
@@ -53,6 +61,22 @@ pub(crate) fn position(lsn: Lsn, term: Term) -> Position {
     LogId {
         leader_id: leader_of(term),
         index: lsn.0,
+    }
+}
+
+/// The entry at `log_id` as [`Command::UNREAD`].
+pub(crate) fn unread(log_id: Position) -> LogEntry {
+    Entry {
+        log_id,
+        payload: EntryPayload::Normal(Command::UNREAD),
+    }
+}
+
+/// An entry without its command. A membership stays: openraft searches for it, and returns it to its proposer.
+pub(crate) fn outline(entry: &LogEntry) -> LogEntry {
+    match entry.payload {
+        EntryPayload::Membership(_) => entry.clone(),
+        EntryPayload::Blank | EntryPayload::Normal(_) => unread(entry.log_id),
     }
 }
 

@@ -14,7 +14,12 @@ use crate::group::types::Types;
 /// Appends on their way to one follower. More only adds latency.
 const CALLS_MAX: usize = 16;
 /// Bytes on their way to one follower; one body that is larger goes alone.
-const WINDOW_BYTES: u32 = 1024 * 1024;
+pub(crate) const WINDOW_BYTES: u32 = 1024 * 1024;
+
+/// The bytes of a window that a body takes.
+pub(crate) fn window_share(body: &[u8]) -> u32 {
+    u32::try_from(body.len()).map_or(WINDOW_BYTES, |len| len.min(WINDOW_BYTES))
+}
 
 /// Sends `input` until it ends or fails; openraft then starts a new stream at the follower's position.
 pub(super) fn run<'s, S>(peer: Peer, input: S) -> Streamed<'s>
@@ -36,8 +41,7 @@ where
         if let Some(place) = &mut place {
             place.number += 1;
         }
-        let weight =
-            u32::try_from(encoded.body.len()).map_or(WINDOW_BYTES, |len| len.min(WINDOW_BYTES));
+        let weight = window_share(&encoded.body);
         async move { (window.acquire_many_owned(weight).await, encoded) }
     });
     let sent = permitted.map(move |(permit, encoded)| {

@@ -26,9 +26,41 @@ enum Mood {
 
 type Write = Box<dyn FnOnce(&mut Disk) -> io::Result<()> + Send>;
 
-/// A log in memory; every append is one event.
+/// A log in memory; every append is one event. Its meter counts the payloads that were read.
 #[derive(Default)]
-pub(super) struct Memory(Mutex<Inner>);
+pub(super) struct Memory(Mutex<Inner>, pub(super) Meter);
+
+/// Counts the bytes of buffers that are alive, and their peak. Cheap to clone.
+#[derive(Clone, Default)]
+pub(super) struct Meter(Arc<Mutex<(usize, usize)>>);
+
+struct Metered(Bytes, Meter);
+
+impl Meter {
+    /// The same bytes, counted until their last slice is dropped.
+    pub(super) fn count(&self, bytes: Bytes) -> Bytes {
+        let (now, peak) = &mut *self.0.lock().expect("lock");
+        *now += bytes.len();
+        *peak = (*peak).max(*now);
+        Bytes::from_owner(Metered(bytes, self.clone()))
+    }
+
+    pub(super) fn peak(&self) -> usize {
+        self.0.lock().expect("lock").1
+    }
+}
+
+impl AsRef<[u8]> for Metered {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl Drop for Metered {
+    fn drop(&mut self) {
+        self.1.0.lock().expect("lock").0 -= self.0.len();
+    }
+}
 
 #[derive(Default)]
 struct Inner {
@@ -57,7 +89,9 @@ impl Disk {
     }
 
     fn append(&mut self, records: Vec<LogRecord>) -> io::Result<()> {
-        for record in records {
+        for mut record in records {
+            // Like a disk, it keeps no buffer of its caller.
+            record.payload = Bytes::copy_from_slice(&record.payload);
             let last = self.records.last_key_value().map(|(lsn, _)| *lsn);
             assert!(
                 last.is_none_or(|last| last + 1 == record.lsn.0),
@@ -214,7 +248,10 @@ impl ReplicaStore for Memory {
             if !records.is_empty() && bytes > bytes_max {
                 break;
             }
-            records.push(record.clone());
+            records.push(LogRecord {
+                payload: self.1.count(record.payload.clone()),
+                ..*record
+            });
         }
         Ok(records)
     }
