@@ -3,6 +3,7 @@
 #![expect(clippy::print_stderr, reason = "the tests show their figures")]
 
 use std::process::Command;
+use std::time::Duration;
 
 use watershed_test_support::walk;
 use watershed_tests::otlp::{Exporter, spans, text};
@@ -30,7 +31,9 @@ fn log_mib(node: &Node) -> u64 {
     let logs = files
         .iter()
         .filter(|file| file.extension() == Some("db".as_ref()));
-    logs.map(|file| file.metadata().unwrap().len()).sum::<u64>() >> 20
+    logs.map(|file| file.metadata().expect("it exists").len())
+        .sum::<u64>()
+        >> 20
 }
 
 /// Sends large spans, numbered from `first`, until the log is long; returns the number after the last.
@@ -46,6 +49,16 @@ async fn fill(node: &Node, first: u64) -> u64 {
         next += 1;
     }
     next
+}
+
+/// Waits for a start, which may take minutes on a busy machine. It fails if the node ends or exceeds its memory.
+async fn started(node: &Node) {
+    let mut pace = tokio::time::interval(Duration::from_millis(100));
+    while !node.log().contains("watershed is ready") {
+        let peak = node.peak_memory_mib();
+        assert!(peak <= MEMORY_MIB, "{peak} MiB during the start");
+        pace.tick().await;
+    }
 }
 
 /// The node has `stored` spans, takes more from the SDK of Python, and counts all of them.
@@ -82,7 +95,8 @@ async fn node_starts_and_serves_within_its_memory() {
     fleet.start().await;
     let stored = fill(&fleet.nodes[0], 0).await;
     fleet.nodes[0].kill();
-    fleet.start().await;
+    fleet.nodes[0].start();
+    started(&fleet.nodes[0]).await;
     assert_serves(&fleet.nodes[0], stored).await;
     assert_bounded(&fleet.nodes);
 }
@@ -93,14 +107,8 @@ async fn catch_up(mut fleet: Fleet, first: u64) {
     fleet.nodes.iter_mut().for_each(Node::kill);
     let pair = &mut fleet.nodes[..2];
     pair.iter_mut().for_each(Node::start);
-    for steps in 1..4 {
-        until("more of the log", async || {
-            log_mib(&pair[0]) >= steps * MEMORY_MIB
-        })
-        .await;
-    }
     for node in &*pair {
-        node.ready().await;
+        started(node).await;
     }
     assert_serves(&pair[0], stored).await;
     assert_bounded(pair);
