@@ -17,7 +17,7 @@ pub(crate) struct Command {
 }
 
 impl Command {
-    /// Stands for an entry that stays in the log. To apply it is to apply the log up to that entry.
+    /// A placeholder for an entry in the log. Applying it applies the log up to that entry.
     pub(crate) const UNREAD: Self = Self {
         kind: u8::MAX,
         payload: Bytes::new(),
