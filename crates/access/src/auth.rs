@@ -18,6 +18,7 @@ use crate::keyring::Keyring;
 use crate::marker::Marker;
 use crate::refusal::Refusal;
 use crate::settings::AuthSettings;
+use crate::sign_in::SignIn;
 use crate::{now_ms, rights, token};
 
 const MARK_AGAIN: Duration = Duration::from_secs(60);
@@ -139,6 +140,29 @@ impl Auth {
         self.keyring.is_open()
     }
 
+    /// The provider of sign-in, if the settings name one.
+    #[must_use]
+    pub fn sign_in(&self) -> Option<Arc<SignIn>> {
+        self.keyring.settings.sign_in.borrow().clone()
+    }
+
+    /// Replaces the provider. That can close the node, which ends all callers without a key.
+    ///
+    /// It never opens the node, because a settings file that is empty by accident would do that.
+    pub fn replace_sign_in(&self, sign_in: Option<SignIn>) -> anyhow::Result<()> {
+        let (settings, was_open) = (&self.keyring.settings, self.is_open());
+        let is_open = settings.is_open_with(self.keyring.has_keys(), sign_in.is_some());
+        anyhow::ensure!(
+            was_open || !is_open,
+            "oidc.issuer: without it this node would be open to all clients, because it has no key; restart it if you want that"
+        );
+        settings.sign_in.send_replace(sign_in.map(Arc::new));
+        if was_open && !is_open {
+            tracing::info!("sign-in is on: requests without a key are now refused");
+        }
+        Ok(())
+    }
+
     /// A message for the operator while the node is open to the network or closed to all clients.
     #[must_use]
     pub fn warning(&self) -> Option<String> {
@@ -154,13 +178,10 @@ impl Auth {
 
 /// Records outside the control log that the cluster has a key.
 async fn mark_first_key(keyring: &Keyring, marker: Marker) {
-    let required = metrics::gauge!("watershed_auth_required");
-    required.set(u8::from(!keyring.is_open()));
     let mut view = keyring.log.watch();
     if view.wait_for(|view| !view.keys.is_empty()).await.is_err() {
         return;
     }
-    required.set(u8::from(!keyring.is_open()));
     while let Err(error) = marker.write() {
         tracing::warn!("cannot record that API keys exist: {error:#}");
         tokio::time::sleep(MARK_AGAIN).await;

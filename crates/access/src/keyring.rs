@@ -155,7 +155,7 @@ impl Keyring {
     pub(crate) async fn ended(self: Arc<Self>, key: Option<Arc<Key>>) -> Denial {
         /// The system clock may be set in the meantime.
         const WAIT_MS_MAX: u64 = 60_000;
-        let mut view = self.view.clone();
+        let (mut view, mut sign_in) = (self.view.clone(), self.settings.sign_in.subscribe());
         loop {
             view.mark_unchanged();
             let now = now_ms();
@@ -166,6 +166,7 @@ impl Keyring {
             let wait = Duration::from_millis(expires_at_ms.abs_diff(now).min(WAIT_MS_MAX));
             tokio::select! {
                 Ok(()) = view.changed() => {}
+                Ok(()) = sign_in.changed(), if key.is_none() => {}
                 () = sleep(wait), if expires_at_ms != 0 => {}
                 else => return std::future::pending().await,
             }

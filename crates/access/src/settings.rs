@@ -1,13 +1,16 @@
 //! The access settings of a node, with the admin key loaded.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
 use watershed_schema::proto::ApiKey;
 
 use crate::marker::Marker;
 use crate::rate::Rate;
+use crate::sign_in::SignIn;
 use crate::token::{self, Hash};
 
 const ADMIN_KEY_CHARS_MIN: usize = 16;
@@ -46,8 +49,8 @@ impl AdminKey {
 pub struct AuthSettings {
     pub mode: AuthMode,
     pub admin_key: Option<AdminKey>,
-    /// Whether people can get keys from a provider.
-    pub has_sign_in: bool,
+    /// The provider from which people get keys. It is the only access setting that a reload changes.
+    pub sign_in: watch::Sender<Option<Arc<SignIn>>>,
     /// The default rate limit of a secret key.
     pub key_rate: Rate,
     /// The default rate limit of a public key.
@@ -77,18 +80,22 @@ impl AuthSettings {
         self.mode == AuthMode::Off
     }
 
-    fn has_no_key(&self, has_keys: bool) -> bool {
-        !has_keys && self.admin_key.is_none() && !self.has_sign_in
-    }
-
-    /// Whether requests need no key.
+    /// Whether requests need no key. All decisions about that are made here, and none is kept.
     #[must_use]
     pub fn is_open(&self, has_keys: bool) -> bool {
+        self.is_open_with(has_keys, self.has_sign_in())
+    }
+
+    pub(crate) fn is_open_with(&self, has_keys: bool, has_sign_in: bool) -> bool {
         match self.mode {
-            AuthMode::Auto => self.has_no_key(has_keys),
+            AuthMode::Auto => !has_keys && self.admin_key.is_none() && !has_sign_in,
             AuthMode::On => false,
             AuthMode::Off => true,
         }
+    }
+
+    fn has_sign_in(&self) -> bool {
+        self.sign_in.borrow().is_some()
     }
 
     /// A message for the operator while the node is open to the network or closed to all clients.
@@ -102,12 +109,13 @@ impl AuthSettings {
             }
             let locked =
                 "auth is on but no key exists, so all requests are refused; set admin_key_file";
-            return self.has_no_key(has_keys).then(|| locked.to_owned());
+            let has_way_in = has_keys || self.admin_key.is_some() || self.has_sign_in();
+            return (!has_way_in).then(|| locked.to_owned());
         }
         let remedy = if self.is_off() {
             "remove auth = \"off\""
         } else {
-            "set admin_key_file or run `watershed keys create`"
+            "set admin_key_file or run `watershed keys create --tenant '*' --scope admin`"
         };
         Some(format!(
             "open without authentication: any client that reaches {} can read, write and delete all data; {remedy}",

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use watershed_access::SignIn;
 use watershed_notify::Notifier;
 use watershed_sources::redact::Redactions;
 use watershed_sources::{Countries, RecordLimits};
@@ -16,8 +15,6 @@ pub struct Settings {
     pub bounds: watershed_policy::Settings,
     pub visitors: Visitors,
     pub notifier: Notifier,
-    /// Set if `[oidc]` names a provider.
-    pub sign_in: Option<SignIn>,
     pub source_maps: SourceMapLimits,
     /// The setting `sentry.local_variables`.
     pub keeps_variables: bool,

@@ -104,6 +104,7 @@ impl Service {
     )]
     pub fn update_gauges(&self) {
         let (node, memory) = (&self.parts.node, self.memory());
+        metrics::gauge!("watershed_auth_required").set(u8::from(!self.auth().is_open()));
         metrics::gauge!("watershed_memory_budget_bytes").set(memory.total_bytes() as f64);
         for purpose in Purpose::ALL {
             metrics::gauge!("watershed_memory_used_bytes", "purpose" => purpose.as_str())

@@ -54,7 +54,7 @@ async fn start(dir: &std::path::Path) -> Service {
     };
     let access = AuthSettings {
         mode: AuthMode::On,
-        has_sign_in: false,
+        sign_in: Default::default(),
         admin_key: Some(AdminKey::new("admin_key", ADMIN_KEY).unwrap()),
         key_rate: Rate::default(),
         public_key_rate: Rate::default(),
@@ -68,7 +68,6 @@ async fn start(dir: &std::path::Path) -> Service {
         bounds: Default::default(),
         visitors: Default::default(),
         notifier: Notifier::new(BTreeMap::new(), None, ""),
-        sign_in: None,
         source_maps: Default::default(),
         keeps_variables: false,
     };

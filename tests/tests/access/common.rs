@@ -7,9 +7,9 @@ use reqwest::{RequestBuilder, Response};
 use tempfile::TempDir;
 use tonic::Code;
 use watershed_client::{Client, ClientBuilder, CreateKeyRequest, Error};
-use watershed_tests::answered;
 use watershed_tests::authority::Authority;
 use watershed_tests::server::Server;
+use watershed_tests::{answered, until};
 
 pub(crate) const ADMIN: &str = "the-admin-key-of-a-test";
 pub(crate) const WITH_ADMIN: (&str, &str) = ("WATERSHED_ADMIN_KEY", ADMIN);
@@ -96,6 +96,38 @@ impl Node {
 
     pub(crate) fn track(&self) -> RequestBuilder {
         http().post(self.url("/v1/track")).body(TRACK)
+    }
+}
+
+/// An open node with all ports, whose settings file is empty at first.
+pub(crate) struct Reloadable {
+    pub(crate) server: Server,
+    pub(crate) file: String,
+    _dir: TempDir,
+}
+
+impl Reloadable {
+    pub(crate) fn start() -> Self {
+        let dir = tempfile::tempdir().expect("a folder");
+        let file = text(dir.path().join("watershed.toml"));
+        std::fs::write(&file, "").expect("written");
+        let flags = ["--config", &file, "--pg-addr", "127.0.0.1:0"];
+        Self {
+            server: Server::start(&dir.path().join("data"), &flags),
+            file,
+            _dir: dir,
+        }
+    }
+
+    /// Replaces the file, and returns what the node logs until it has accepted or refused it.
+    pub(crate) async fn reload(&self, settings: &str) -> String {
+        let before = self.server.log().len();
+        let logged = || self.server.log().split_off(before);
+        std::fs::write(&self.file, settings).expect("written");
+        self.server.signal("-HUP");
+        let is_done = async || logged().contains("the settings are");
+        until("the node has read its settings", is_done).await;
+        logged()
     }
 }
 

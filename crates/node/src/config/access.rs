@@ -1,8 +1,10 @@
 //! Settings of access control and of TLS on the client ports.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use anyhow::Context as _;
+use tokio::sync::watch;
 use watershed_access::{AUDIT_TENANT, AdminKey, AuthSettings, Marker, Rate};
 use watershed_actors::Maintenance;
 
@@ -14,7 +16,7 @@ impl Config {
         let limits = &self.limits;
         Ok(AuthSettings {
             mode: self.auth,
-            has_sign_in: !self.oidc.issuer.is_empty(),
+            sign_in: watch::Sender::new(self.oidc.sign_in()?.map(Arc::new)),
             admin_key: self.load_admin_key()?,
             key_rate: Rate {
                 events: limits.key_events_per_second,

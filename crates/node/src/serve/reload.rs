@@ -47,7 +47,6 @@ pub(super) fn settings(
         bounds: config.limits.bounds(started.maintenance()?.retention)?,
         visitors: config.visitors.load()?,
         notifier: alerts.notifier(own_url)?,
-        sign_in: config.oidc.sign_in()?,
         source_maps: config.sourcemaps.limits()?,
         keeps_variables: config.sentry.local_variables,
     })
@@ -64,6 +63,8 @@ pub(super) async fn follow(
     while let Some(loaded) = reloads.next().await {
         let applied = loaded.map_err(anyhow::Error::from).and_then(|next| {
             let settings = settings(&next, started, own_url)?;
+            // The last step that can refuse: loading has checked the log's filter.
+            service.auth().replace_sign_in(next.oidc.sign_in()?)?;
             telemetry::set_filter(&next)?;
             service.replace_settings(settings);
             Ok(next)
