@@ -26,7 +26,8 @@ export async function finishSignIn() {
   const kept = JSON.parse(sessionStorage.getItem(KEPT) ?? "null");
   sessionStorage.removeItem(KEPT);
   if (!kept) throw new Error("No sign-in was started in this tab.");
-  if (response.has("error")) throw new Error(`The provider refused: ${response.get("error")}.`);
+  if (response.has("error"))
+    throw new Error(`The provider refused: ${response.get("error")}. ${response.get("error_description") ?? ""}`);
   const [code, state, iss] = ["code", "state", "iss"].map((name) => response.get(name) ?? "");
   const { key, secret } = await json("sign-in/finish", {
     body: { redirect_url, secret: kept.secret, code, state, iss },

@@ -7,7 +7,7 @@ import { createRequire } from "node:module";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { settled, startBrowser } from "./support/browser.mjs";
-import { listen, startCluster, TARGET, temporaryFolder } from "./support/server.mjs";
+import { eventually, listen, startCluster, TARGET, temporaryFolder } from "./support/server.mjs";
 
 const { default: Provider } = await import(createRequire(join(TARGET, "foreign/browser/")).resolve("oidc-provider"));
 const PEOPLE = {
@@ -59,9 +59,8 @@ provider.use(async (context, next) => {
 providerServer.on("request", provider.callback());
 
 const config = join(temporaryFolder(), "watershed.toml");
-writeFileSync(
-  config,
-  `[oidc]
+const settings = (more = "") => `[oidc]
+${more}
 issuer = "${issuer}"
 client_id = "watershed"
 client_secret = "${SECRET}"
@@ -70,8 +69,8 @@ scopes = ["openid", "email", "groups"]
 rules = [
   { group = "ops", tenants = ["acme"], scopes = ["admin"] },
   { domain = "shop.example", tenants = ["acme", "globex"], scopes = ["query"] },
-]`,
-);
+]`;
+writeFileSync(config, settings());
 const nodes = await startCluster({ config, admin_key: crypto.randomUUID() });
 const { page, close } = await startBrowser();
 after(() => Promise.all(nodes.map((node) => node.kill())).then(close));
@@ -79,6 +78,8 @@ after(() => Promise.all(nodes.map((node) => node.kill())).then(close));
 const keyOfTab = () => page.evaluate(() => sessionStorage.getItem("key"));
 const withKey = (key, path, body, headers) =>
   nodes[turn++ % 3].request(path, body, { authorization: `Bearer ${key}`, ...headers });
+
+const assertLogged = (pattern) => eventually(() => assert.match(nodes.map((node) => node.log()).join(""), pattern));
 
 /** Resolves to the key, or to the error that the page shows. Without a name, the provider's session goes on. */
 async function signIn(name, view = "logs?q=level%3Aerror") {
@@ -129,7 +130,8 @@ test("a group's member signs in, returns to their page, is named in the audit lo
 
 test("an identity that no rule matches gets nothing, and a verified domain only its rights", async () => {
   const { error, key: none } = await signIn("eve");
-  assert.match(error, /no rule gives eve access/);
+  assert.match(error, /no rule gives ann@shop.example \(unverified, subject eve\) access/);
+  await assertLogged(/matches ann@.*domain rules: .*email_verified is false\. group rules: none has .*\["guests"\]/);
   assert(!none);
   const { key } = await signIn("bob");
   assert.match(page.url(), /tenant=acme/);
@@ -199,4 +201,61 @@ test("a person has at most ten keys", async () => {
   for (let round = 0; round < 10; round++) await signIn();
   const { keys } = await nodes[0].json("/v1/keys");
   assert.equal(keys.filter((key) => key.name === "bob@shop.example" && !key.revoked_at_ms).length, 10);
+});
+
+/** Gives all nodes more settings. */
+async function reload(more) {
+  writeFileSync(config, settings(more));
+  for (const node of nodes) {
+    const before = node.log().length;
+    process.kill(node.pid, "SIGHUP");
+    await eventually(() => assert.match(node.log().slice(before), /are reloaded/));
+  }
+}
+
+/** Signs in with exactly these claims about the person. Resolves to the key's name and scopes, or to the error. */
+async function signInWith(claims, userinfo = {}) {
+  const none = { email: undefined, email_verified: undefined, groups: undefined };
+  change = { ...token({ ...none, ...claims }), userinfo: { ...none, ...userinfo } };
+  const { key, error } = await signIn();
+  const own = (await nodes[0].json("/v1/keys")).keys.find(({ id }) => id === key?.split("_")[1]);
+  return error ?? `${own.name}: ${own.scopes}`;
+}
+const email = "cy@shop.example";
+
+test("Entra ID: xms_edov verifies the token's address, and a key has a readable name without it", async () => {
+  assert.equal(await signInWith({ email, xms_edov: true }, { email: "other@shop.example" }), `${email}: query`);
+  assert.match(await signInWith({ email, xms_edov: false }, { email }), /no rule gives/);
+  await assertLogged(/xms_edov is false/);
+  assert.match(await signInWith({ _claim_names: { groups: "src1" } }), /no rule gives/);
+  await assertLogged(/no claim email.*above 200 groups/);
+  const name = `${email} (unverified, subject bob)`;
+  assert.equal(await signInWith({ preferred_username: email, groups: ["ops"] }), `${name}: admin`);
+  const sql = `SELECT event_name FROM events WHERE actor_name = '${name}' AND outcome = 'success'`;
+  assert.deepEqual(await nodes[0].json("/v1/sql", { sql }, { "x-scope-orgid": "_audit" }), [
+    { event_name: "signed_in" },
+  ]);
+});
+
+test("Cloudflare Access: an address without a verification counts only with trust_email", async () => {
+  assert.match(await signInWith({ email }, { email }), /no rule gives/);
+  await assertLogged(/set oidc.trust_email/);
+  await reload("trust_email = true");
+  assert.equal(await signInWith({ email }, { email }), `${email}: query`);
+  assert.match(await signInWith({ email, email_verified: false }), /no rule gives/);
+});
+
+test("Keycloak: groups_claim is a path", async () => {
+  const roles = { realm_access: { roles: ["ops"] } };
+  assert.match(await signInWith(roles), /no rule gives/);
+  await assertLogged(/no claim groups .*"realm_access"/);
+  await reload('groups_claim = "realm_access.roles"');
+  assert.equal(await signInWith(roles), "bob: admin");
+  assert.equal(await signInWith({}, roles), "bob: admin");
+});
+
+test("the provider's description of an error is shown as text", async () => {
+  await page.evaluate(() => sessionStorage.setItem("sign-in", "{}"));
+  await page.goto(`${redirect_url}?error=invalid_scope&error_description=No+scope+%3Cb%3Egroups`);
+  await page.getByText("The provider refused: invalid_scope. No scope <b>groups").waitFor();
 });

@@ -51,6 +51,7 @@ impl Caller {
     pub(crate) async fn create_personal_key(
         &self,
         request: CreateKeyRequest,
+        is_own_name: impl Fn(&str) -> bool,
     ) -> Result<CreatedKey, Refusal> {
         let record = ApiKey {
             created_by: SIGN_IN.to_owned(),
@@ -59,7 +60,7 @@ impl Caller {
         let keys = self.read().await?;
         let is_own = |key: &&ApiKey| {
             key.created_by == SIGN_IN
-                && key.name == record.name
+                && is_own_name(&key.name)
                 && rights::check_valid(key, now_ms()).is_ok()
         };
         let mut own = Vec::from_iter(keys.iter().map(|key| &key.record).filter(is_own));
@@ -290,7 +291,7 @@ fn list(
     Ok(normalized)
 }
 
-fn check_name(name: &str) -> Result<(), Refusal> {
+pub(crate) fn check_name(name: &str) -> Result<(), Refusal> {
     let is_printable = |char: char| char.is_ascii_graphic() || char.escape_debug().len() == 1;
     if name.len() > NAME_BYTES_MAX {
         Err(invalid(format!(

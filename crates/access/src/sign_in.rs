@@ -3,6 +3,7 @@
 //! The browser's tab keeps one random secret, from which state, nonce and verifier follow. No node
 //! keeps anything, so any can finish a sign-in, and no key is ever in a URL or a cookie.
 
+mod identity;
 mod provider;
 mod rules;
 
@@ -20,6 +21,7 @@ use crate::auth::Auth;
 use crate::refusal::Refusal;
 use crate::rights::Access;
 use crate::token;
+use identity::Identity;
 use provider::Provider;
 pub use rules::SignInRule;
 
@@ -36,7 +38,10 @@ pub struct SignInSettings {
     /// The addresses of the console's page `sign-in`.
     pub redirect_urls: Vec<String>,
     pub scopes: Vec<String>,
+    /// A name, or a path with dots.
     pub groups_claim: String,
+    /// Whether an address without a claim about its verification is verified.
+    pub trust_email: bool,
     pub key_lifetime: Duration,
     pub rules: Vec<SignInRule>,
 }
@@ -137,7 +142,8 @@ impl SignIn {
             .await
             .inspect_err(|_| caller.count_denial("sign_in"))?;
         let call = caller.audited("signed_in", Access::KeyAdmin);
-        caller.audit_name(identity.name());
+        let name = identity.name();
+        caller.audit_name(&name);
         caller.audit_detail("subject", identity.subject.as_str());
         let created = match rules::rights(&self.settings.rules, &identity) {
             Some((scopes, tenants)) => {
@@ -147,28 +153,30 @@ impl SignIn {
                     .as_millis()
                     .try_into()
                     .unwrap_or(1);
-                let name = identity.name().to_owned();
-                caller
-                    .create_personal_key(CreateKeyRequest {
-                        name,
-                        scopes,
-                        tenants,
-                        expires_in_ms,
-                        ..CreateKeyRequest::default()
-                    })
-                    .await
+                let request = CreateKeyRequest {
+                    name,
+                    scopes,
+                    tenants,
+                    expires_in_ms,
+                    ..CreateKeyRequest::default()
+                };
+                let is_own = |name: &str| identity.has_name(name);
+                caller.create_personal_key(request, is_own).await
             }
-            None => Err(refused(format!(
-                "no rule gives {} access; ask an admin",
-                identity.name()
-            ))),
+            None => {
+                let reasons = rules::mismatches(&self.settings.rules, &identity);
+                tracing::warn!("no rule of sign-in matches {name}. {reasons}");
+                Err(refused(format!(
+                    "no rule gives {name} access; ask an admin, who finds the reason in the node's log"
+                )))
+            }
         };
         call.finish(created.as_ref().err().map(ToString::to_string))
             .await;
         created
     }
 
-    async fn identify(&self, callback: &Callback<'_>) -> Result<rules::Identity, Refusal> {
+    async fn identify(&self, callback: &Callback<'_>) -> Result<Identity, Refusal> {
         self.check_redirect(callback.redirect_url)?;
         if callback.secret.is_empty() || callback.state != derive(callback.secret, "state") {
             return Err(refused("the state is not that of this tab; sign in again"));
@@ -185,7 +193,7 @@ impl SignIn {
             ("code_verifier", &verifier),
         ];
         let claims = self.provider.claims(&self.settings, form, &nonce).await?;
-        Ok(rules::Identity::of(&claims, &self.settings.groups_claim))
+        Ok(Identity::of(&claims, &self.settings))
     }
 
     fn check_redirect(&self, url: &str) -> Result<(), Refusal> {

@@ -9,10 +9,11 @@ use jsonwebtoken::{Algorithm, DecodingKey, Validation};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value};
+use serde_json::Value;
 use tokio::sync::{Mutex, OnceCell};
 use url::{Host, Url};
 
+use super::identity::{self, Claims};
 use super::{SignInSettings, refused};
 use crate::refusal::Refusal;
 
@@ -28,8 +29,6 @@ const ALGORITHMS: [Algorithm; 9] = {
         RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA,
     ]
 };
-
-type Claims = Map<String, Value>;
 
 /// The discovery document, with the provider's keys.
 #[derive(Deserialize)]
@@ -154,39 +153,31 @@ impl Provider {
             .request(method, secure_url(url)?))
     }
 
-    /// Redeems a code. Returns the claims of the ID token, with those that only `userinfo` has.
+    /// Redeems a code. Returns the claims of the ID token, and those of `userinfo` if it can add any.
     pub(super) async fn claims(
         &self,
         settings: &SignInSettings,
         grant: [(&str, &str); 3],
         nonce: &str,
-    ) -> Result<Claims, Refusal> {
+    ) -> Result<Vec<Claims>, Refusal> {
         let metadata = self.metadata(settings).await?;
         let tokens = self.redeem(settings, &metadata, grant).await?;
-        let mut claims = self.verify(settings, &tokens.id_token, nonce).await?;
-        let needs_more =
-            !claims.contains_key("email_verified") || !claims.contains_key(&settings.groups_claim);
-        if let Some(url) = metadata.userinfo_endpoint.as_ref().filter(|_| needs_more) {
-            let request = self
-                .request(reqwest::Method::GET, url)
-                .await
-                .map_err(unavailable)?;
-            let mut more: Claims = read(request.bearer_auth(tokens.access_token))
-                .await
-                .map_err(unavailable)?;
-            if more.get("sub") != claims.get("sub") {
-                return Err(refused("the provider's userinfo is of another subject"));
-            }
-            // An address and its verification come from one source.
-            if claims.contains_key("email_verified") {
-                more.remove("email");
-            } else {
-                claims.remove("email");
-            }
-            more.append(&mut claims);
-            claims = more;
+        let claims = self.verify(settings, &tokens.id_token, nonce).await?;
+        let needs_more = !identity::is_complete(&claims, settings);
+        let Some(url) = metadata.userinfo_endpoint.as_ref().filter(|_| needs_more) else {
+            return Ok(vec![claims]);
+        };
+        let request = self
+            .request(reqwest::Method::GET, url)
+            .await
+            .map_err(unavailable)?;
+        let more: Claims = read(request.bearer_auth(tokens.access_token))
+            .await
+            .map_err(unavailable)?;
+        if more.get("sub") != claims.get("sub") {
+            return Err(refused("the provider's userinfo is of another subject"));
         }
-        Ok(claims)
+        Ok(vec![claims, more])
     }
 
     async fn redeem(

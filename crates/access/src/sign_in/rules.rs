@@ -1,10 +1,15 @@
 //! The rights of an identity. No I/O.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
-use serde_json::{Map, Value};
 use watershed_schema::proto::CreateKeyRequest;
 
+use super::identity::Identity;
 use crate::rights::{ADMIN, ALL, AUDIT_TENANT};
+
+/// The groups of a person that the log shows.
+const LOGGED_GROUPS_MAX: usize = 30;
 
 /// One of `group`, `domain` and `email`, and the rights that it gives.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -15,43 +20,6 @@ pub struct SignInRule {
     email: String,
     tenants: Vec<String>,
     scopes: Vec<String>,
-}
-
-/// A person, as the provider describes them.
-pub(super) struct Identity {
-    pub(super) subject: String,
-    /// Only one that the provider has verified.
-    email: Option<String>,
-    groups: Vec<String>,
-}
-
-impl Identity {
-    pub(super) fn of(claims: &Map<String, Value>, groups_claim: &str) -> Self {
-        let text = |name: &str| claims.get(name)?.as_str().map(str::to_owned);
-        // Amazon Cognito sends a text.
-        let is_verified = claims
-            .get("email_verified")
-            .is_some_and(|value| *value == true || *value == "true");
-        let groups = match claims.get(groups_claim) {
-            Some(Value::Array(names)) => names
-                .iter()
-                .filter_map(Value::as_str)
-                .map(str::to_owned)
-                .collect(),
-            _ => Vec::from_iter(text(groups_claim)),
-        };
-        Self {
-            subject: text("sub").unwrap_or_default(),
-            email: text("email").filter(|_| is_verified),
-            groups,
-        }
-    }
-
-    /// The name of the person's keys. An address that is not verified could be another person's.
-    pub(super) fn name(&self) -> &str {
-        let name = self.email.as_ref().unwrap_or(&self.subject);
-        &name[..name.floor_char_boundary(crate::keys::NAME_BYTES_MAX)]
-    }
 }
 
 impl SignInRule {
@@ -80,15 +48,37 @@ impl SignInRule {
     }
 
     fn matches(&self, identity: &Identity) -> bool {
-        let email = identity.email.as_deref();
-        let domain = email.and_then(|email| Some(email.rsplit_once('@')?.1));
-        let is_equal = |own: &str, other: Option<&str>| {
-            !own.is_empty() && other.is_some_and(|other| other.eq_ignore_ascii_case(own))
+        let is_equal = |own: &str, other: &Result<String, String>| {
+            !own.is_empty() && (other.as_ref()).is_ok_and(|other| other.eq_ignore_ascii_case(own))
         };
-        !self.group.is_empty() && identity.groups.contains(&self.group)
-            || is_equal(&self.domain, domain)
-            || is_equal(&self.email, email)
+        let is_member = |groups: &Vec<String>| groups.contains(&self.group);
+        !self.group.is_empty() && identity.groups.as_ref().is_ok_and(is_member)
+            || is_equal(&self.domain, &identity.domain)
+            || is_equal(&self.email, &identity.email)
     }
+
+    /// The reason why no rule of this one's kind matches.
+    fn mismatch(&self, identity: &Identity) -> String {
+        let listed = |groups: Vec<String>| {
+            let first = &groups[..groups.len().min(LOGGED_GROUPS_MAX)];
+            format!("one of the person's {} groups {first:?}", groups.len())
+        };
+        let (kind, own) = match self {
+            _ if !self.email.is_empty() => ("email", identity.email.clone()),
+            _ if !self.domain.is_empty() => ("domain", identity.domain.clone()),
+            _ => ("group", identity.groups.clone().map(listed)),
+        };
+        match own {
+            Ok(own) => format!("{kind} rules: none has {own}"),
+            Err(reason) => format!("{kind} rules: {reason}"),
+        }
+    }
+}
+
+/// The reasons why no rule matches, one for each kind of rule that there is.
+pub(super) fn mismatches(rules: &[SignInRule], identity: &Identity) -> String {
+    let reasons = BTreeSet::from_iter(rules.iter().map(|rule| rule.mismatch(identity)));
+    Vec::from_iter(reasons).join(". ")
 }
 
 /// The scopes and the tenants. A key has one set of scopes, so the first rule that matches gives them,
@@ -118,9 +108,10 @@ pub(super) fn rights(
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
+    use crate::SignInSettings;
 
     #[test]
     fn rules_give_no_right_that_none_of_them_has() {
@@ -130,8 +121,13 @@ mod tests {
             { "email": "ann@shop.example", "tenants": ["c"], "scopes": ["query", "edit"] },
         ]))
         .unwrap();
+        let settings = SignInSettings {
+            groups_claim: "groups".to_owned(),
+            ..SignInSettings::default()
+        };
         let of = |claims: Value| {
-            let found = rights(&rules, &Identity::of(claims.as_object().unwrap(), "groups"));
+            let claims = [serde_json::from_value(claims).unwrap()];
+            let found = rights(&rules, &Identity::of(&claims, &settings));
             found.map(|(scopes, tenants)| format!("{} in {}", scopes.join(","), tenants.join(",")))
         };
         let verified = |email: &str, groups: Value| {

@@ -18,10 +18,12 @@ pub struct OidcConfig {
     pub client_secret: Secret,
     /// The console's addresses with `/console/sign-in`, as they are registered with the provider.
     pub redirect_urls: Vec<String>,
-    /// The scopes to request from the provider. Some send groups only with `groups`.
+    /// The scopes to request from the provider. Some send groups only with `groups`, and others refuse that scope.
     pub scopes: Vec<String>,
-    /// The claim that lists a person's groups.
+    /// The claim that lists a person's groups, or a path to it such as `realm_access.roles`.
     pub groups_claim: String,
+    /// Count an address as verified if the provider sends no claim about that. Set it only if people cannot choose their address there.
+    pub trust_email: bool,
     /// Time after which a person must sign in again.
     pub key_lifetime: DurationSetting,
     /// The tenants and scopes of groups, domains and addresses: `[[oidc.rules]]`, in the file only.
@@ -37,6 +39,7 @@ impl Default for OidcConfig {
             redirect_urls: Vec::new(),
             scopes: vec!["openid".to_owned(), "email".to_owned()],
             groups_claim: "groups".to_owned(),
+            trust_email: false,
             key_lifetime: DurationSetting::from_secs(12 * 3_600),
             rules: Vec::new(),
         }
@@ -58,6 +61,7 @@ impl OidcConfig {
             redirect_urls: self.redirect_urls.clone(),
             scopes: self.scopes.clone(),
             groups_claim: self.groups_claim.clone(),
+            trust_email: self.trust_email,
             key_lifetime: self.key_lifetime.0,
             rules: self.rules.clone(),
         });
