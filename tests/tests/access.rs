@@ -11,5 +11,6 @@ mod keys;
 mod matrix;
 mod modes;
 mod scopes;
+mod secrets;
 mod streams;
 mod tls;

@@ -292,7 +292,7 @@ pub enum ConfigError {
         error: std::io::Error,
     },
     /// The file is no TOML.
-    #[error("{path}: {error}")]
+    #[error("{path}: {}", error.message())]
     Toml {
         /// The file.
         path: PathBuf,

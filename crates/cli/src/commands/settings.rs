@@ -85,7 +85,9 @@ impl Flags {
         let mut flags = Vec::new();
         for pair in &self.set {
             let (key, value) = pair.split_once('=').ok_or_else(|| {
-                Failure::Usage(anyhow::anyhow!("--set {pair}: KEY=VALUE is wanted"))
+                // What follows another separator may be a secret.
+                let key = pair.split([' ', ':']).next().unwrap_or_default();
+                Failure::Usage(anyhow::anyhow!("--set {key}: KEY=VALUE is wanted"))
             })?;
             flags.push((key.to_owned(), value.to_owned()));
         }

@@ -11,9 +11,9 @@ pub(super) fn setting_error(error: &toml::de::Error) -> String {
         .trim_end()
         .rsplit_once("\nin `")
         .and_then(|(_, path)| path.strip_suffix('`'));
-    let message = error.message();
+    let message = without_value(error.message());
     let Some(rest) = message.strip_prefix("unknown field `") else {
-        return path.map_or_else(|| message.to_owned(), |path| format!("{path}: {message}"));
+        return path.map_or_else(|| message.clone(), |path| format!("{path}: {message}"));
     };
     let in_table =
         |name: &str| path.map_or_else(|| name.to_owned(), |path| format!("{path}.{name}"));
@@ -35,6 +35,17 @@ pub(super) fn setting_error(error: &toml::de::Error) -> String {
     {
         Some(name) => format!("unknown field `{unknown}`; did you mean {name}?"),
         None => format!("unknown field `{unknown}`; `watershed config` lists all settings"),
+    }
+}
+
+/// Keeps only the type of a value that has the wrong one: it may be a secret without its quotes or its list.
+pub(super) fn without_value(message: &str) -> String {
+    match message.rsplit_once(", expected ") {
+        Some((found, expected)) if found.starts_with("invalid type: ") => {
+            let kind = found.split(['`', '"']).next().unwrap_or_default();
+            format!("{}, expected {expected}", kind.trim_end())
+        }
+        _ => message.to_owned(),
     }
 }
 

@@ -1,4 +1,4 @@
-//! Parses the settings file, after limiting its nesting.
+//! Parses the settings file, after limiting its nesting. Errors never quote it, because it has secrets.
 //!
 //! The parser allows 80 inline tables with 80 dotted keys each, which together overflow the stack.
 
@@ -6,26 +6,36 @@ use serde::de::Error as _;
 use toml::Table;
 use toml::de::Error;
 
+use super::explain::without_value;
+
 const INLINE_TABLES_MAX: usize = 8;
-/// The parser's message quotes the whole line, which is left out beyond this length.
-const MESSAGE_BYTES_MAX: usize = 800;
 
 pub(super) fn parse(text: &str) -> Result<Table, Error> {
-    let at = |offset: usize, reason: &str| {
-        let breaks = text.bytes().take(offset).filter(|byte| *byte == b'\n');
-        Error::custom(format!("line {}: {reason:.200}", breaks.count() + 1))
+    let at = |offset: Option<usize>, reason: &str| {
+        let place = offset.map_or_else(String::new, |offset| {
+            let lines = text[..text.floor_char_boundary(offset)].split('\n');
+            let column = lines
+                .clone()
+                .next_back()
+                .unwrap_or_default()
+                .chars()
+                .count()
+                + 1;
+            format!("line {}, column {column}: ", lines.count())
+        });
+        Error::custom(place + reason)
     };
-    if let Some(offset) = too_deep_at(text.as_bytes()) {
+    if let offset @ Some(_) = too_deep_at(text.as_bytes()) {
         return Err(at(
             offset,
             &format!("inline tables are nested too deeply, limit {INLINE_TABLES_MAX}"),
         ));
     }
-    text.parse().map_err(|error: Error| match error.span() {
-        Some(span) if error.to_string().len() > MESSAGE_BYTES_MAX => {
-            at(span.start, error.message())
-        }
-        _ => error,
+    text.parse().map_err(|error: Error| {
+        at(
+            error.span().map(|span| span.start),
+            &without_value(error.message()),
+        )
     })
 }
 
