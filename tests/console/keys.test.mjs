@@ -119,6 +119,11 @@ test("the first key of an open node is an admin's, and keeps the console signed 
   await page.bringToFront();
   await visit(page, open, "keys");
   await press(page, "Create key");
+  await page.getByLabel("Tenants").fill("acme");
+  await page.keyboard.press("Enter");
+  await page.getByRole("dialog", { name: "no lasting admin key" }).getByRole("button", { name: "Cancel" }).click();
+  assert.deepEqual((await open.json("/v1/keys")).keys ?? [], []);
+  await page.getByLabel("Tenants").fill("*");
   await page.keyboard.press("Enter");
   await page.getByText("requests without a key are now refused").waitFor();
   await page.getByText("your key").waitFor();

@@ -65,4 +65,32 @@ def progress():
     session.expect_exact("partition")
 
 
+def first_key():
+    def create(arguments, answer=None, **variables):
+        session = start(f"keys create {arguments}", **variables)
+        if answer is not None:
+            session.expect_exact("[y/N] ")
+            session.send(answer)
+        output = session.read()
+        return session.wait(), output
+
+    ingest = "--tenant acme --scope ingest"
+    for arguments, answer, key in [
+        (ingest, "\r", ""),
+        (ingest, "\x04", "left-from-another-node"),
+        ("--tenant acme --scope admin", "n\r", ""),
+        ("--tenant * --scope admin --expires 1d", "no\r", ""),
+    ]:
+        assert create(arguments, answer, WATERSHED_KEY=key)[0] == 1
+    assert start("keys list --json").read().rstrip().endswith("[]")
+    status, output = create(ingest, "y\r")
+    assert status == 0 and "created key" in output, output
+
+
+def no_question():
+    """Its further arguments are those of `keys create`."""
+    output = start(f"keys create {' '.join(sys.argv[3:])}").read()
+    assert "created key" in output, output
+
+
 globals()[sys.argv[1]]()

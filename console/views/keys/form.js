@@ -3,6 +3,7 @@ import { apiKey, json, setApiKey } from "../../lib/api.js";
 import { errorBox, h } from "../../lib/dom.js";
 import { parseDuration } from "../../lib/time.js";
 import { param } from "../../lib/url.js";
+import { showForm } from "../../ui/dialogs.js";
 import { button, card, heading, muted } from "../../ui/parts.js";
 
 /** @import { Row } from "../../lib/api.js" */
@@ -79,16 +80,29 @@ export function keyForm(keys, own, done) {
     event.preventDefault();
     create.disabled = true;
     try {
-      const created = await json("keys", { body: requestOf(new FormData(form)) });
+      const body = requestOf(new FormData(form));
+      if (isFirst && !(await confirmFirst(body))) return;
+      const created = await json("keys", { body });
       if (isFirst && created.key.scopes.includes("admin")) setApiKey(created.secret, false);
       done(created);
     } catch (error) {
       failure.replaceChildren(errorBox(error));
+    } finally {
       create.disabled = false;
     }
   });
   return card(heading("New key"), form);
 }
+
+/** Asks before a first key that locks its creator out. @param {ReturnType<typeof requestOf>} key */
+const confirmFirst = (key) =>
+  (key.scopes.includes("admin") && key.tenants.includes("*") && !key.expires_in_ms) ||
+  showForm("Create a first key that is no lasting admin key?", "Create anyway", [
+    muted(
+      "The node then refuses all requests without a key. Only a restart with admin_key_file gives you all rights again.",
+    ),
+    muted("Create a key with the scope admin, the tenant * and no expiry first."),
+  ]);
 
 /** @param {FormData} data */
 function requestOf(data) {

@@ -91,6 +91,20 @@ pub(crate) fn print_note(line: &str) {
     print_message("", line);
 }
 
+/// Whether a person can answer a question.
+pub(crate) fn is_interactive() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal()
+}
+
+/// Asks a question on the terminal. Any answer but yes is no.
+pub(crate) async fn confirm(question: &str) -> bool {
+    progress::erase_for(true, || drop(write!(io::stderr(), "{question} [y/N] ")));
+    let (sender, answer) = tokio::sync::oneshot::channel();
+    // Not a task of the runtime, which would wait for it after SIGTERM.
+    std::thread::spawn(move || sender.send(io::stdin().lines().next()));
+    matches!(answer.await, Ok(Some(Ok(line))) if ["y", "yes"].contains(&line.trim().to_lowercase().as_str()))
+}
+
 fn print_message(prefix: &str, line: &str) {
     progress::erase_for(false, || {
         drop(writeln!(

@@ -4,6 +4,7 @@
 use std::path::Path;
 use std::process::{Command, Stdio};
 
+use watershed_test_support::walk;
 use watershed_tests::target;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
@@ -151,7 +152,44 @@ fn readme_stores_and_finds_a_span() {
 #[test]
 fn commands_in_the_docs_run() {
     let pages = std::fs::read_dir(Path::new(ROOT).join("docs")).unwrap();
-    assert_all_run(pages.map(|page| script_of(&page.unwrap().path())));
+    // A reader who has followed a page can still manage the node.
+    assert_all_run(pages.map(|page| match script_of(&page.unwrap().path()) {
+        script if script.contains("keys create") => script + "watershed keys list\n",
+        script => script,
+    }));
+}
+
+/// The first key closes a node, so a text that shows a key must show an admin key first.
+#[test]
+fn no_first_step_locks_the_reader_out() {
+    let root = Path::new(ROOT);
+    let folders = ["clients", "console", "crates", "deploy", "docs", "examples"];
+    let mut files = folders.map(|name| walk(&root.join(name))).concat();
+    files.push(root.join("README.md"));
+    let (mut texts, mut traps) = (0, Vec::new());
+    for file in files {
+        let text = std::fs::read_to_string(&file).unwrap_or_default();
+        let commands = text.match_indices("keys create --").map(|(at, _)| {
+            let line = text[..at].rfind('\n').map_or(0, |end| end + 1);
+            (
+                &text[..line],
+                text[line..].lines().next().unwrap_or_default(),
+            )
+        });
+        let commands = Vec::from_iter(commands.filter(|(_, line)| !line.contains("--help")));
+        let Some((before, first)) = commands.first() else {
+            continue;
+        };
+        texts += 1;
+        let is_admin = first.contains("--tenant '*' --scope admin") && !first.contains("--expires");
+        let has_admin = before.contains("admin_key") || before.contains("use the admin key");
+        // Run again, it would empty the file with the only admin key.
+        let overwrites = first.contains(" > ") && !first.contains("set -C");
+        if !is_admin && !has_admin || overwrites {
+            traps.push(format!("{}: {first}", file.display()));
+        }
+    }
+    assert!(texts >= 4 && traps.is_empty(), "{texts} texts: {traps:#?}");
 }
 
 /// They stand for programs that were written against a release, so they must compile and run as they

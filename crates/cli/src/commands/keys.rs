@@ -14,13 +14,17 @@ use crate::out::{self, Failure};
 use crate::target::NodeAddress;
 
 pub(crate) const EXAMPLES: &str = "Examples:
-  watershed keys create --tenant '*' --scope admin --name operator > admin.key
+  (umask 077; set -C; watershed keys create --tenant '*' --scope admin --name operator > admin.key)
   export WATERSHED_KEY_FILE=admin.key
   watershed keys create --tenant acme --scope ingest --expires 90d
   watershed keys create --tenant acme --scope ingest --origin https://shop.example
   watershed keys list
   watershed keys rotate 3kTq9ZbX0aLm --overlap 24h
   watershed keys revoke 3kTq9ZbX0aLm";
+
+const LOCKS_OUT: &str = "This is the node's first key. Unless the node has auth = \"off\", it then refuses all requests
+without a key, and you have no lasting admin key to query all data or to create more keys. Create that one first:
+  watershed keys create --tenant '*' --scope admin --name operator";
 
 #[derive(Args)]
 pub(crate) struct Flags {
@@ -67,6 +71,16 @@ impl Common {
     async fn keys(&self) -> Result<KeyAdmin, Failure> {
         Ok(self.node.builder()?.connect().await?.keys())
     }
+
+    /// Whether the node has no key, and needs none.
+    async fn is_new_and_open(&self) -> Result<bool, Failure> {
+        if !self.keys().await?.list().await?.is_empty() {
+            return Ok(false);
+        }
+        // The caller's key may be the admin key of the settings. An open node ignores any key.
+        let stranger = self.node.builder()?.key("none").connect().await?;
+        Ok(stranger.keys().list().await.is_ok())
+    }
 }
 
 #[derive(Args)]
@@ -92,6 +106,9 @@ struct Create {
     /// Limit of uncompressed bytes per second on each node.
     #[arg(long, value_name = "BYTES")]
     bytes_per_second: Option<u64>,
+    /// On a terminal, do not ask before a first key that leaves the node without a lasting admin key.
+    #[arg(long)]
+    yes: bool,
     #[command(flatten)]
     common: Common,
 }
@@ -134,6 +151,19 @@ async fn create(flags: Create) -> Result<(), Failure> {
         Some(ms) => u64::try_from(ms).unwrap_or(u64::MAX),
         None => 0,
     };
+    let is_lasting_admin = expires_in_ms == 0
+        && flags.tenant == ["*"]
+        && flags.scope.iter().any(|scope| scope == "admin");
+    if !is_lasting_admin
+        && !flags.yes
+        && out::is_interactive()
+        && flags.common.is_new_and_open().await?
+    {
+        out::print_note(LOCKS_OUT);
+        if !out::confirm("Create this key anyway?").await {
+            return Err(Failure::refused("no key was created"));
+        }
+    }
     let request = CreateKeyRequest {
         name: flags.name.unwrap_or_default(),
         scopes: flags.scope,
