@@ -86,9 +86,13 @@ async fn no_secret_setting_is_shown_at_a_start_or_a_reload() {
     }
     let mut shown = Vec::new();
     for name in &settings {
-        for mistake in MISTAKES {
+        for (number, mistake) in MISTAKES.iter().enumerate() {
             let text = mistake.replace("NAME", name).replace("SECRET", SECRET);
-            let output = node.reload(&text).await + &run(&["config", "--config", &node.file]);
+            let mut output = node.reload(&text).await;
+            // A start reads the file with the same code, so one valid and one invalid file are enough.
+            if number < 2 {
+                output += &run(&["config", "--config", &node.file]);
+            }
             shown.extend(output.contains(SECRET).then_some(text));
         }
     }

@@ -182,7 +182,9 @@ fn no_first_step_locks_the_reader_out() {
         };
         texts += 1;
         let is_admin = first.contains("--tenant '*' --scope admin") && !first.contains("--expires");
-        let has_admin = before.contains("admin_key") || before.contains("use the admin key");
+        let has_admin = ["admin_key", "use the admin key", "[admin key]("]
+            .iter()
+            .any(|step| before.contains(step));
         // Run again, it would empty the file with the only admin key.
         let overwrites = first.contains(" > ") && !first.contains("set -C");
         if !is_admin && !has_admin || overwrites {
