@@ -9,6 +9,7 @@ use tokio_util::task::AbortOnDropHandle;
 use watershed_actors::Node;
 use watershed_cluster::Key;
 use watershed_schema::TenantId;
+use watershed_schema::proto::CreatedKey;
 use watershed_supervision::restarted;
 
 use crate::audit::Audit;
@@ -17,8 +18,9 @@ use crate::denial::Denial;
 use crate::keyring::Keyring;
 use crate::marker::Marker;
 use crate::refusal::Refusal;
+use crate::rights::Access;
 use crate::settings::AuthSettings;
-use crate::sign_in::SignIn;
+use crate::sign_in::{Callback, SignIn};
 use crate::{now_ms, rights, token};
 
 const MARK_AGAIN: Duration = Duration::from_secs(60);
@@ -72,7 +74,7 @@ impl Auth {
         auth
     }
 
-    pub(crate) fn caller(&self, endpoint: &'static str, client: Option<IpAddr>) -> Caller {
+    fn caller(&self, endpoint: &'static str, client: Option<IpAddr>) -> Caller {
         Caller {
             keyring: Arc::clone(&self.keyring),
             audit: Arc::clone(&self.audit),
@@ -140,10 +142,37 @@ impl Auth {
         self.keyring.is_open()
     }
 
-    /// The provider of sign-in, if the settings name one.
-    #[must_use]
-    pub fn sign_in(&self) -> Option<Arc<SignIn>> {
-        self.keyring.settings.sign_in.borrow().clone()
+    /// The provider of sign-in.
+    pub fn sign_in(&self) -> Result<Arc<SignIn>, Refusal> {
+        let off =
+            || Refusal::NotFound("sign-in is off: the setting oidc.issuer is empty".to_owned());
+        let provider = self.keyring.settings.sign_in.borrow().clone();
+        provider.ok_or_else(off)
+    }
+
+    /// Exchanges the provider's code for an identity, and that for a key.
+    pub async fn finish_sign_in(
+        &self,
+        client: Option<IpAddr>,
+        callback: &Callback<'_>,
+    ) -> Result<CreatedKey, Refusal> {
+        let (sign_in, caller) = (self.sign_in()?, self.caller("sign-in", client));
+        // Refusals before an identity is known are only counted, because anyone can cause them.
+        let identity = sign_in
+            .identify(callback)
+            .await
+            .inspect_err(|_| caller.count_denial("sign_in"))?;
+        let call = caller.audited("signed_in", Access::KeyAdmin);
+        caller.audit_name(&identity.name());
+        caller.audit_detail("subject", identity.subject.as_str());
+        let is_own = |name: &str| identity.has_name(name);
+        let created = match sign_in.key_for(&identity) {
+            Ok(request) => caller.create_personal_key(request, is_own).await,
+            Err(refusal) => Err(refusal),
+        };
+        call.finish(created.as_ref().err().map(ToString::to_string))
+            .await;
+        created
     }
 
     /// Replaces the provider. That can close the node, which ends all callers without a key.

@@ -15,6 +15,7 @@ mod auth;
 mod caller;
 mod denial;
 mod grant;
+mod key_request;
 mod keyring;
 mod keys;
 pub mod lost_keys;

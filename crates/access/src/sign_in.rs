@@ -7,7 +7,6 @@ mod identity;
 mod provider;
 mod rules;
 
-use std::net::IpAddr;
 use std::time::Duration;
 
 use aws_lc_rs::hmac;
@@ -15,11 +14,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use tokio::sync::Semaphore;
 use url::Url;
-use watershed_schema::proto::{CreateKeyRequest, CreatedKey};
+use watershed_schema::proto::CreateKeyRequest;
 
-use crate::auth::Auth;
 use crate::refusal::Refusal;
-use crate::rights::Access;
 use crate::token;
 use identity::Identity;
 use provider::Provider;
@@ -128,55 +125,27 @@ impl SignIn {
         Ok((url.into(), secret))
     }
 
-    /// Exchanges the code for an identity, and that for a key.
-    pub async fn finish(
-        &self,
-        auth: &Auth,
-        client: Option<IpAddr>,
-        callback: &Callback<'_>,
-    ) -> Result<CreatedKey, Refusal> {
-        let caller = auth.caller("sign-in", client);
-        // Refusals before an identity is known are only counted, because anyone can cause them.
-        let identity = self
-            .identify(callback)
-            .await
-            .inspect_err(|_| caller.count_denial("sign_in"))?;
-        let call = caller.audited("signed_in", Access::KeyAdmin);
-        let name = identity.name();
-        caller.audit_name(&name);
-        caller.audit_detail("subject", identity.subject.as_str());
-        let created = match rules::rights(&self.settings.rules, &identity) {
-            Some((scopes, tenants)) => {
-                let expires_in_ms = self
-                    .settings
-                    .key_lifetime
-                    .as_millis()
-                    .try_into()
-                    .unwrap_or(1);
-                let request = CreateKeyRequest {
-                    name,
-                    scopes,
-                    tenants,
-                    expires_in_ms,
-                    ..CreateKeyRequest::default()
-                };
-                let is_own = |name: &str| identity.has_name(name);
-                caller.create_personal_key(request, is_own).await
-            }
-            None => {
-                let reasons = rules::mismatches(&self.settings.rules, &identity);
-                tracing::warn!("no rule of sign-in matches {name}. {reasons}");
-                Err(refused(format!(
-                    "no rule gives {name} access; ask an admin, who finds the reason in the node's log"
-                )))
-            }
+    /// The key that the rules give to a person.
+    pub(crate) fn key_for(&self, identity: &Identity) -> Result<CreateKeyRequest, Refusal> {
+        let (settings, name) = (&self.settings, identity.name());
+        let Some((scopes, tenants)) = rules::rights(&settings.rules, identity) else {
+            let reasons = rules::mismatches(&settings.rules, identity);
+            tracing::warn!("no rule of sign-in matches {name}. {reasons}");
+            return Err(refused(format!(
+                "no rule gives {name} access; ask an admin, who finds the reason in the node's log"
+            )));
         };
-        call.finish(created.as_ref().err().map(ToString::to_string))
-            .await;
-        created
+        Ok(CreateKeyRequest {
+            name,
+            scopes,
+            tenants,
+            expires_in_ms: settings.key_lifetime.as_millis().try_into().unwrap_or(1),
+            ..CreateKeyRequest::default()
+        })
     }
 
-    async fn identify(&self, callback: &Callback<'_>) -> Result<Identity, Refusal> {
+    /// Exchanges the code for an identity.
+    pub(crate) async fn identify(&self, callback: &Callback<'_>) -> Result<Identity, Refusal> {
         self.check_redirect(callback.redirect_url)?;
         if callback.secret.is_empty() || callback.state != derive(callback.secret, "state") {
             return Err(refused("the state is not that of this tab; sign in again"));

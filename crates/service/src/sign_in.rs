@@ -1,37 +1,30 @@
 //! Sign-in, which needs no caller because it makes one's key.
 
 use std::net::IpAddr;
-use std::sync::Arc;
 
-use watershed_access::{Callback, Refusal, SignIn};
+use watershed_access::{Callback, Refusal};
 use watershed_schema::proto::CreatedKey;
 
 use crate::Service;
 
 impl Service {
-    fn provider(&self) -> Result<Arc<SignIn>, Refusal> {
-        let off =
-            || Refusal::NotFound("sign-in is off: the setting oidc.issuer is empty".to_owned());
-        self.auth().sign_in().ok_or_else(off)
-    }
-
     /// Whether people can sign in with a provider.
     #[must_use]
     pub fn has_sign_in(&self) -> bool {
-        self.auth().sign_in().is_some()
+        self.auth().sign_in().is_ok()
     }
 
-    /// As [`SignIn::start`].
+    /// As [`watershed_access::SignIn::start`].
     pub async fn start_sign_in(&self, redirect_url: &str) -> Result<(String, String), Refusal> {
-        Box::pin(self.provider()?.start(redirect_url)).await
+        Box::pin(self.auth().sign_in()?.start(redirect_url)).await
     }
 
-    /// As [`SignIn::finish`].
+    /// As [`watershed_access::Auth::finish_sign_in`].
     pub async fn finish_sign_in(
         &self,
         client: Option<IpAddr>,
         callback: &Callback<'_>,
     ) -> Result<CreatedKey, Refusal> {
-        Box::pin(self.provider()?.finish(self.auth(), client, callback)).await
+        Box::pin(self.auth().finish_sign_in(client, callback)).await
     }
 }

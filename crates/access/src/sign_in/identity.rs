@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::{Map, Value};
 
 use super::SignInSettings;
-use crate::keys::{NAME_BYTES_MAX, check_name};
+use crate::key_request::{NAME_BYTES_MAX, check_name};
 
 pub(super) type Claims = Map<String, Value>;
 
@@ -14,8 +14,8 @@ const VERIFICATIONS: [&str; 2] = ["email_verified", "xms_edov"];
 const GOOGLE: &str = "https://accounts.google.com";
 
 /// A part that is missing has the reason, for the operator.
-pub(super) struct Identity {
-    pub(super) subject: String,
+pub(crate) struct Identity {
+    pub(crate) subject: String,
     /// Only a verified one.
     pub(super) email: Result<String, String>,
     /// That of the address, if the person is a member of it.
@@ -43,7 +43,7 @@ impl Identity {
     }
 
     /// The name of the person's keys. One that is not verified could be another person's, and says so.
-    pub(super) fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         let cut = |text: &str, bytes| text[..text.floor_char_boundary(bytes)].to_owned();
         let suffix = self.suffix();
         match (&self.email, &self.label) {
@@ -56,7 +56,7 @@ impl Identity {
     }
 
     /// Whether a key of this name is the person's, whichever label they had at the time.
-    pub(super) fn has_name(&self, name: &str) -> bool {
+    pub(crate) fn has_name(&self, name: &str) -> bool {
         name == self.name() || name == self.subject || name.ends_with(&self.suffix())
     }
 

@@ -36,7 +36,7 @@ impl SignInRule {
             "domain: must be a whole name such as shop.example"
         );
         let (scopes, tenants) = (self.scopes.clone(), self.tenants.clone());
-        crate::keys::validate(
+        crate::key_request::validate(
             CreateKeyRequest {
                 scopes,
                 tenants,

@@ -85,7 +85,7 @@ impl Flags {
         let mut flags = Vec::new();
         for pair in &self.set {
             let (key, value) = pair.split_once('=').ok_or_else(|| {
-                // What follows another separator may be a secret.
+                // The text after another separator may be a secret.
                 let key = pair.split([' ', ':']).next().unwrap_or_default();
                 Failure::Usage(anyhow::anyhow!("--set {key}: KEY=VALUE is wanted"))
             })?;
