@@ -8,6 +8,7 @@
 mod body;
 mod credential;
 mod endpoints;
+mod sentry;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -40,6 +41,7 @@ pub(crate) use endpoints::access_rule;
 #[cfg(test)]
 pub(crate) use endpoints::http_endpoints;
 pub use endpoints::is_stream;
+pub(crate) use sentry::Preview;
 
 struct Guard {
     port: Port,
@@ -145,7 +147,10 @@ impl Guard {
         let protocol = source.map(|(source, _)| source.protocol);
         let takes_key_in_body = matches!(protocol, Some(Protocol::Segment | Protocol::Browser));
         let is_sentry = protocol == Some(Protocol::Sentry);
-        let of_dsn = is_sentry.then(|| headers::dsn_key(parts)).flatten();
+        let of_dsn = match is_sentry {
+            true => Box::pin(sentry::preview(endpoint.path, parts, body)).await?,
+            false => None,
+        };
         let mut key = (of_dsn.clone().map(Into::into))
             .or_else(|| credential::in_headers(&parts.headers))
             .or_else(|| {

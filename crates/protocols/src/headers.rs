@@ -42,17 +42,3 @@ pub(crate) fn idempotency_key(headers: &HeaderMap) -> Result<Option<Vec<u8>>, Re
     }
     Ok((!key.is_empty()).then(|| key.to_vec()))
 }
-
-/// The key of one of Sentry's DSNs: in the query, or in the header `X-Sentry-Auth`.
-pub(crate) fn dsn_key(request: &http::request::Parts) -> Option<String> {
-    let mut query = url::form_urlencoded::parse(request.uri.query().unwrap_or_default().as_bytes());
-    let in_query =
-        query.find_map(|(name, value)| (name == "sentry_key").then(|| value.into_owned()));
-    in_query.or_else(|| {
-        let header = request.headers.get("x-sentry-auth")?.to_str().ok()?;
-        header
-            .split([',', ' '])
-            .find_map(|part| part.strip_prefix("sentry_key="))
-            .map(str::to_owned)
-    })
-}

@@ -8,6 +8,7 @@ mod compression;
 pub mod grpc;
 mod receiver;
 
+use std::io::{BufRead as _, BufReader, Read as _};
 use std::sync::Arc;
 
 use axum::body::Body;
@@ -20,6 +21,9 @@ pub(crate) use compression::Compression;
 pub use receiver::BodyLimits;
 pub(crate) use receiver::Receiver;
 
+/// The bytes of a body that [`first_lines`] reads. zstd yields nothing before the end of a block of 128 KiB.
+const START_BYTES_MAX: usize = 192 << 10;
+
 /// Reads and decompresses an HTTP body. Neither form may have more than `bytes_max` bytes.
 pub(crate) async fn plain(parts: &Parts, body: Body, bytes_max: usize) -> Result<Bytes, Refusal> {
     let limits = limits(parts);
@@ -28,7 +32,29 @@ pub(crate) async fn plain(parts: &Parts, body: Body, bytes_max: usize) -> Result
     compression.decompress(body, bytes_max, limits).await
 }
 
-/// The same for a body that is one Snappy block.
+/// The first `count` lines of an HTTP body, decompressed, as far as they fit into `line_bytes_max`
+/// each. The body can be read again from its start, and damage is reported then.
+pub(crate) async fn first_lines(
+    parts: &Parts,
+    body: &mut Body,
+    count: usize,
+    line_bytes_max: usize,
+) -> Result<Vec<u8>, Refusal> {
+    let compression = Compression::of("content-encoding", parts.headers.get(CONTENT_ENCODING))?;
+    let start = Receiver::peek(body, START_BYTES_MAX, limits(parts)).await?;
+    let decoder = compression.decoder(&start, START_BYTES_MAX);
+    let decoder = decoder.map_err(|error| compression.invalid(error))?;
+    let (mut plain, mut lines) = (BufReader::new(decoder), Vec::new());
+    for _ in 0..count {
+        let mut line = plain.by_ref().take(line_bytes_max as u64);
+        if line.read_until(b'\n', &mut lines).is_err() {
+            break;
+        }
+    }
+    Ok(lines)
+}
+
+/// Like [`plain`], for a body that is one Snappy block.
 pub(crate) async fn snappy(parts: &Parts, body: Body, bytes_max: usize) -> Result<Bytes, Refusal> {
     let limits = limits(parts);
     let body = Receiver::new(body).read_to_end(bytes_max, limits).await?;

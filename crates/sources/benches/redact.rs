@@ -52,7 +52,7 @@ fn parts(criterion: &mut Criterion) {
         replacement: "[mail]".into(),
     };
     let builtin = Rules {
-        builtin: true,
+        builtin: Some(true),
         ..Rules::default()
     };
     let with_pattern = Rules {

@@ -47,6 +47,20 @@ impl<'a> Attributes<'a> {
         self.0.extend(value.map(|value| (to.into(), value)));
     }
 
+    pub(crate) fn remove(&mut self, name: &str) {
+        self.0.remove(name);
+    }
+
+    /// A copy that shares the names and values.
+    pub(crate) fn borrowed(&self) -> Attributes<'_> {
+        let pairs = self.0.iter();
+        Attributes(
+            pairs
+                .map(|(name, value)| (Cow::Borrowed(&**name), Cow::Borrowed(&**value)))
+                .collect(),
+        )
+    }
+
     pub(crate) fn text(&self, name: &str) -> Option<String> {
         json::string(self.0.get(name)?).map(Into::into)
     }

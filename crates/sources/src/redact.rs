@@ -10,6 +10,7 @@ mod otlp;
 mod rows;
 mod rules;
 mod series;
+mod strict;
 mod suspicion;
 mod text;
 mod url;
@@ -39,8 +40,22 @@ impl Redaction {
     /// # Errors
     /// [`InvalidRules`] that names the key or pattern and says why it cannot be a rule.
     pub fn new(rules: &Rules) -> Result<Self, InvalidRules> {
-        let keys = rules::keys(rules);
-        let names = Names::new(&keys)?;
+        Self::compile(rules, false)
+    }
+
+    /// The same for a source whose senders rely on redaction. The built-in rules apply unless they are
+    /// turned off, and also to names that only contain a word such as `token`.
+    ///
+    /// # Errors
+    /// As [`Self::new`].
+    pub fn strict(rules: &Rules) -> Result<Self, InvalidRules> {
+        Self::compile(rules, rules.builtin != Some(false))
+    }
+
+    fn compile(rules: &Rules, is_strict: bool) -> Result<Self, InvalidRules> {
+        let has_builtin = is_strict || rules.builtin == Some(true);
+        let keys = rules::keys(rules, has_builtin);
+        let mut names = Names::new(&keys)?;
         let mut suspicion = suspicion::Builder::new(&keys)?;
         let mut replacements = Vec::new();
         for Pattern {
@@ -51,9 +66,16 @@ impl Redaction {
             suspicion.add(pattern)?;
             replacements.push(Replacement::new(pattern, replacement)?);
         }
+        if is_strict {
+            names.add_strict()?;
+            strict::WORDS
+                .iter()
+                .for_each(|word| suspicion.add_word(word));
+            replacements.push(strict::quoted_values()?);
+        }
         // A parameter is named by a key, which is suspect already.
         replacements.extend(names.parameters());
-        if rules.builtin {
+        if has_builtin {
             suspicion.add_word(builtin::BEARER_WORD);
             suspicion.add_builtin();
             replacements.extend(url::replacements()?);
@@ -62,10 +84,11 @@ impl Redaction {
                 builtin::BEARER_REPLACEMENT,
             )?);
         }
+        replacements.extend(is_strict.then(strict::bare_values).transpose()?);
         Ok(Self {
             names,
             replacements,
-            cards: rules.builtin,
+            cards: has_builtin,
             suspicion: suspicion.finish()?,
         })
     }

@@ -23,6 +23,9 @@ pub struct Source {
     pub example: &'static str,
     /// Its request and response conventions.
     pub protocol: Protocol,
+    /// Whether its senders rely on the server to remove secrets. The built-in redaction is then on by
+    /// default, and [stricter](crate::redact::Redaction::strict).
+    pub is_redacted: bool,
 }
 
 /// A path that requests are posted to.
@@ -106,11 +109,7 @@ pub fn by_name(name: &str) -> Option<&'static Source> {
 /// The endpoint with a path, and whose it is.
 #[must_use]
 pub fn by_path(path: &str) -> Option<(&'static Source, &'static Endpoint)> {
-    let path = if sentry::is_path(path) {
-        sentry::PATH
-    } else {
-        path
-    };
+    let path = sentry::route(path).unwrap_or(path);
     let endpoints = ALL.iter().flat_map(|source| {
         source
             .endpoints
@@ -140,6 +139,7 @@ pub const ALL: &[Source] = &[
         ],
         example: include_str!("../payloads/otel.json"),
         protocol: Protocol::Otlp,
+        is_redacted: false,
     },
     Source {
         name: prometheus::SOURCE,
@@ -154,6 +154,7 @@ pub const ALL: &[Source] = &[
         ],
         example: include_str!("../payloads/prometheus.yml"),
         protocol: Protocol::RemoteWrite,
+        is_redacted: false,
     },
     Source {
         name: "segment",
@@ -161,6 +162,7 @@ pub const ALL: &[Source] = &[
         endpoints: SEGMENT,
         example: include_str!("../payloads/segment.json"),
         protocol: Protocol::Segment,
+        is_redacted: false,
     },
     Source {
         name: "cdc",
@@ -172,6 +174,7 @@ pub const ALL: &[Source] = &[
         )],
         example: include_str!("../payloads/cdc.json"),
         protocol: Protocol::Json,
+        is_redacted: false,
     },
     Source {
         name: "workers_tail",
@@ -183,6 +186,7 @@ pub const ALL: &[Source] = &[
         )],
         example: include_str!("../payloads/workers_tail.json"),
         protocol: Protocol::Json,
+        is_redacted: false,
     },
     Source {
         name: "do_event",
@@ -194,6 +198,7 @@ pub const ALL: &[Source] = &[
         )],
         example: include_str!("../payloads/do_event.json"),
         protocol: Protocol::Json,
+        is_redacted: false,
     },
     Source {
         name: "do_action",
@@ -205,6 +210,7 @@ pub const ALL: &[Source] = &[
         )],
         example: include_str!("../payloads/do_action.json"),
         protocol: Protocol::Json,
+        is_redacted: false,
     },
     Source {
         name: "native",
@@ -216,6 +222,7 @@ pub const ALL: &[Source] = &[
         )],
         example: include_str!("../payloads/native.json"),
         protocol: Protocol::Json,
+        is_redacted: false,
     },
     Source {
         name: "web_vitals",
@@ -227,6 +234,7 @@ pub const ALL: &[Source] = &[
         )],
         example: include_str!("../payloads/web_vitals.json"),
         protocol: Protocol::Browser,
+        is_redacted: false,
     },
     Source {
         name: "replay",
@@ -238,6 +246,7 @@ pub const ALL: &[Source] = &[
         )],
         example: include_str!("../payloads/replay.json"),
         protocol: Protocol::Browser,
+        is_redacted: false,
     },
     Source {
         name: "snippet",
@@ -249,17 +258,22 @@ pub const ALL: &[Source] = &[
         )],
         example: include_str!("../payloads/snippet.json"),
         protocol: Protocol::Browser,
+        is_redacted: false,
     },
     Source {
         name: sentry::SOURCE,
         about: "Errors, messages, logs and spans of Sentry's SDKs",
-        endpoints: &[Endpoint::new(
-            sentry::PATH,
-            sentry::REQUEST_BYTES_MAX,
-            sentry::transform,
-        )],
+        endpoints: &[
+            Endpoint::new(sentry::PATH, sentry::REQUEST_BYTES_MAX, sentry::transform),
+            Endpoint::new(
+                sentry::STORE_PATH,
+                sentry::REQUEST_BYTES_MAX,
+                sentry::transform_event,
+            ),
+        ],
         example: include_str!("../payloads/sentry.txt"),
         protocol: Protocol::Sentry,
+        is_redacted: true,
     },
 ];
 

@@ -4,6 +4,8 @@
 //! header repeats the key, and is never stored.
 
 mod event;
+mod list;
+mod message;
 mod signals;
 mod stack;
 
@@ -12,6 +14,7 @@ use std::borrow::Cow;
 use serde_json::value::RawValue;
 use watershed_schema::Column;
 
+use crate::attributes::Attributes;
 use crate::json::{self, Loose as _, Object};
 use crate::rows::{Row, Rows};
 use crate::{Context, Fault, InvalidRequest, Transformed, Warning, clock, excerpt};
@@ -20,9 +23,12 @@ use crate::{Context, Fault, InvalidRequest, Transformed, Warning, clock, excerpt
 pub const SOURCE: &str = "sentry";
 /// The path of a DSN, whose project can be any number.
 pub const PATH: &str = "/api/{project}/envelope/";
+/// Older SDKs send errors and messages there, one in a request and without an envelope.
+pub const STORE_PATH: &str = "/api/{project}/store/";
 /// Largest request, with the attachments that are not stored.
 pub const REQUEST_BYTES_MAX: usize = 40 << 20;
-const HEADER_BYTES_MAX: usize = 64 << 10;
+/// Largest header line of an envelope or an item.
+pub const HEADER_BYTES_MAX: usize = 64 << 10;
 
 /// The values that all items of an envelope share.
 struct Envelope<'a> {
@@ -34,13 +40,57 @@ struct Envelope<'a> {
     sample_rate: Option<f64>,
 }
 
-/// Whether a path is that of a DSN.
+/// [`PATH`] or [`STORE_PATH`], if a path is one of them for some project.
 #[must_use]
-pub fn is_path(path: &str) -> bool {
-    let project = path
-        .strip_prefix("/api/")
-        .and_then(|rest| rest.strip_suffix("/envelope/"));
-    project.is_some_and(|project| !project.is_empty() && !project.contains('/'))
+pub fn route(path: &str) -> Option<&'static str> {
+    match path.strip_prefix("/api/")?.split_once('/')? {
+        ("", _) => None,
+        (_, "envelope/") => Some(PATH),
+        (_, "store/") => Some(STORE_PATH),
+        _ => None,
+    }
+}
+
+/// The key in the header at the start of an envelope. With the option `tunnel`, SDKs send it only there.
+#[must_use]
+pub fn key_in_header(mut start: &[u8]) -> Option<String> {
+    let dsn = url::Url::parse(&next_header_text(&mut start, "dsn")?).ok()?;
+    Some(dsn.username().to_owned()).filter(|key| !key.is_empty())
+}
+
+/// Whether an envelope that starts with these two lines has an error or a message.
+#[must_use]
+pub fn starts_with_event(mut start: &[u8]) -> bool {
+    next_line(&mut start);
+    next_header_text(&mut start, "type").is_some_and(|kind| kind == "event")
+}
+
+fn next_header_text(rest: &mut &[u8], name: &'static str) -> Option<String> {
+    let line = header_line(rest).ok()?;
+    let text = Object::parse(&line)?.text(name).or_absent()?;
+    Some(text.into_owned())
+}
+
+/// Events of a request to [`STORE_PATH`].
+///
+/// # Errors
+/// [`InvalidRequest`] when the request is not JSON.
+pub fn transform_event(request: &[u8], context: &Context) -> Result<Transformed, InvalidRequest> {
+    let text = json::decoded(request)?;
+    json::check_depth(&text)?;
+    let envelope = Envelope {
+        sender: context.origin.name.as_deref(),
+        offset_us: 0,
+        sample_rate: None,
+    };
+    let mut rows = Rows::new(SOURCE, request, context);
+    rows.record(serde_json::from_str(&text)?, |event, rows| {
+        match event.text("type").or_absent().as_deref() {
+            Some("transaction") => signals::add_transaction(event, &envelope, rows),
+            _ => event::add(event, &envelope, rows),
+        }
+    });
+    rows.finish()
 }
 
 /// Events of an envelope.
@@ -131,16 +181,16 @@ fn add_item(kind: &str, payload: &[u8], envelope: &Envelope<'_>, rows: &mut Rows
         Ok(raw) => raw,
         Err(reason) => return rows.reject(("item", reason)),
     };
-    let listed = Object::of(raw).filter(|_| matches!(kind, "log" | "span"));
-    for record in listed
-        .and_then(|list| list.list("items").or_absent())
-        .unwrap_or_else(|| vec![raw])
-    {
+    let listed = matches!(kind, "log" | "span")
+        .then(|| Object::of(raw)?.raw("items"))
+        .flatten()
+        .filter(|items| items.get().starts_with('['));
+    for record in list::items(listed).chain(listed.is_none().then_some(raw)) {
         rows.record(record, |record, rows| match kind {
             "event" => event::add(record, envelope, rows),
             "transaction" => signals::add_transaction(record, envelope, rows),
             "log" => signals::add_log(record, envelope, rows),
-            _ => signals::add_span(record, &Object::default(), envelope, rows),
+            _ => signals::add_span(record, &Attributes::default(), envelope, rows),
         });
     }
 }
@@ -165,16 +215,6 @@ impl Envelope<'_> {
             named.as_deref().or(self.sender).or(Some(SOURCE)),
         );
     }
-}
-
-/// The objects in a list, or in the member `values` of an object. SDKs write both forms.
-fn values<'a>(record: &Object<'a>, name: &'static str) -> Vec<&'a RawValue> {
-    let inner = || record.object(name).or_absent()?.list("values").or_absent();
-    record
-        .list(name)
-        .or_absent()
-        .or_else(inner)
-        .unwrap_or_default()
 }
 
 /// A member that is an object, or else an empty one.

@@ -95,7 +95,8 @@ fn typed(present: Option<&Value>, text: &str) -> Value {
         Some(Value::Integer(_)) => text
             .parse()
             .map_or_else(|_not| Value::String(text.to_owned()), Value::Integer),
-        Some(Value::Boolean(_)) => text
+        // A switch that can be unset has no default.
+        Some(Value::Boolean(_)) | None => text
             .parse()
             .map_or_else(|_not| Value::String(text.to_owned()), Value::Boolean),
         Some(Value::Array(_)) => Value::Array(

@@ -49,7 +49,7 @@ const UNDESCRIBED: [(&str, &[&str]); 10] = [
         "/v1/track", "/v1/identify", "/v1/page", "/v1/screen", "/v1/group", "/v1/alias", "/v1/batch", "/v1/import",
     ]),
     ("Segment's `analytics.js`", &["/v1/t", "/v1/i", "/v1/p", "/v1/s", "/v1/g", "/v1/a", "/v1/b", "/v1/projects/*"]),
-    ("[Sentry's envelopes and uploads](https://develop.sentry.dev/sdk/data-model/envelopes/)", &["/api/{project}/envelope/", "/api/0/*"]),
+    ("[Sentry's envelopes and uploads](https://develop.sentry.dev/sdk/data-model/envelopes/)", &["/api/{project}/envelope/", "/api/{project}/store/", "/api/0/*"]),
     ("[Prometheus remote write](https://prometheus.io/docs/specs/prw/remote_write_spec/)", &["/api/v1/write"]),
     ("[Prometheus's HTTP API](https://prometheus.io/docs/prometheus/latest/querying/api/)", &["/prometheus/*"]),
     ("[Jaeger's query API](https://www.jaegertracing.io/docs/latest/apis/)", &["/jaeger/*"]),

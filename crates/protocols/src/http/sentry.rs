@@ -1,15 +1,16 @@
-//! The routes that Sentry's command and bundler plugins call to upload source maps (`docs/source-maps.md`).
+//! The routes that Sentry's command and bundler plugins call to upload source maps (`docs/source-maps.md`),
+//! and the rate limits of its SDKs.
 //!
 //! A chunk may be as large as a bundle, so each is a whole bundle, and no node keeps parts of one.
-//! Organizations, projects and releases are not stored: the key selects the tenant.
+//! Organizations, projects, releases and deploys are not stored: the key selects the tenant.
 
 use axum::Router;
 use axum::extract::{Path, Request, State};
 use axum::response::Response;
 use axum::routing::{get, post};
 use bytes::Bytes;
-use http::StatusCode;
-use http::header::CONTENT_TYPE;
+use http::header::{CONTENT_TYPE, RETRY_AFTER};
+use http::{HeaderName, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use watershed_service::Refusal;
@@ -22,6 +23,17 @@ const BUNDLE_BYTES_MAX: usize = 60 << 20;
 /// With the form around a bundle.
 const REQUEST_BYTES_MAX: usize = 61 << 20;
 const JSON_BYTES_MAX: usize = 1 << 20;
+
+/// <https://develop.sentry.dev/sdk/expected-features/rate-limiting/>
+pub(super) const RATE_LIMITS: HeaderName = HeaderName::from_static("x-sentry-rate-limits");
+/// The categories of all that is no error, no message and no attachment of theirs.
+const BULK: &str =
+    "transaction;span;log_item;trace_metric;monitor;session;profile;profile_chunk;replay;feedback";
+
+#[derive(Deserialize)]
+struct Release {
+    version: String,
+}
 
 pub(super) fn routes() -> Router<Context> {
     let chunks = get(async |State(context), Path(organization), request| {
@@ -40,19 +52,51 @@ pub(super) fn routes() -> Router<Context> {
                 .map(|body: Value| release(&body["version"])),
         )
     });
-    let named =
-        async |Path((_, version)): Path<(String, String)>| respond(Ok(release(&version.into())));
+    let named = async |Path(Release { version })| respond(Ok(release(&version.into())));
+    let deployed = post(async |request| respond(body(request).await.map(deploy)));
     Router::new()
         .route("/api/0/organizations/{organization}/chunk-upload/", chunks)
         .route(
             "/api/0/organizations/{organization}/artifactbundle/assemble/",
             assembly,
         )
-        .route("/api/0/organizations/{organization}/releases/", created)
+        .route(
+            "/api/0/organizations/{organization}/releases/",
+            created.clone(),
+        )
         .route(
             "/api/0/organizations/{organization}/releases/{version}/",
             get(named).put(named),
         )
+        .route(
+            "/api/0/organizations/{organization}/releases/{version}/deploys/",
+            deployed,
+        )
+        .route(
+            "/api/0/projects/{organization}/{project}/releases/",
+            created,
+        )
+        .route(
+            "/api/0/projects/{organization}/{project}/releases/{version}/",
+            get(named).put(named),
+        )
+}
+
+/// The response to a request of an SDK. After a plain 429 they would discard errors too, whatever was refused.
+pub(super) fn refuse(refusal: &Refusal, is_event: bool) -> Response {
+    let mut response = answer::refusal_json(refusal);
+    if response.status() == StatusCode::TOO_MANY_REQUESTS
+        && let Some(seconds) = response.headers().get(RETRY_AFTER)
+    {
+        // No category stands for all.
+        let categories = if is_event { "" } else { BULK };
+        let limit = [seconds.as_bytes(), b":", categories.as_bytes(), b":key"].concat();
+        let limit = limit
+            .try_into()
+            .expect("invariant: digits and our own words");
+        response.headers_mut().insert(RATE_LIMITS, limit);
+    }
+    response
 }
 
 /// The tools show the member `detail` of an error.
@@ -75,6 +119,11 @@ async fn body<T: serde::de::DeserializeOwned>(request: Request) -> Result<T, Ref
 fn release(version: &Value) -> Value {
     let now = chrono::Utc::now().to_rfc3339();
     json!({ "version": version, "shortVersion": version, "dateCreated": now, "newGroups": 0, "projects": [] })
+}
+
+fn deploy(sent: Value) -> Value {
+    let now = chrono::Utc::now().to_rfc3339();
+    json!({ "id": "0", "environment": sent["environment"], "name": sent["name"], "url": sent["url"], "dateStarted": null, "dateFinished": now })
 }
 
 fn options(context: &Context, organization: String, request: Request) -> Result<Value, Refusal> {

@@ -20,13 +20,12 @@ use watershed_sources::snippet;
 use super::address::Address;
 use super::openapi::{self, Draft, Part, Route};
 use super::typed::Typed;
-use super::{Authenticated, Context, answer, remote_write};
-use crate::patience::retried;
+use super::{Authenticated, Context, answer, remote_write, sentry};
+use crate::guard::Preview;
+use crate::patience::{admitted, retried};
 use crate::{headers, inbound};
 
 const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
-/// The length of Sentry's own keys. Ours are longer.
-const KEY_BYTES_MIN: usize = 32;
 
 /// The outcome of a request.
 #[derive(Serialize, JsonSchema)]
@@ -145,7 +144,7 @@ pub(super) fn any_origin() -> CorsLayer {
         .allow_origin(AllowOrigin::mirror_request())
         .allow_headers(AllowHeaders::mirror_request())
         .allow_methods([Method::POST])
-        .expose_headers([RETRY_AFTER])
+        .expose_headers([RETRY_AFTER, sentry::RATE_LIMITS])
         .max_age(std::time::Duration::from_secs(7200))
         .allow_credentials(true)
 }
@@ -157,6 +156,7 @@ async fn receive(
     endpoint: &'static Endpoint,
     request: Request,
 ) -> Response {
+    let is_event = is_event(request.extensions());
     match ingest_body(
         &context.service,
         &caller,
@@ -171,8 +171,16 @@ async fn receive(
             let body = json!({ "success": false, "message": refusal.to_string() });
             answer::refusal(&refusal, answer::JSON, body.to_string())
         }
+        Err(refusal) if source.protocol == Protocol::Sentry => sentry::refuse(&refusal, is_event),
         Err(refusal) => answer::refusal_json(&refusal),
     }
+}
+
+/// Whether a request is an error or a message of Sentry's SDKs.
+fn is_event(request: &http::Extensions) -> bool {
+    request
+        .get::<Preview>()
+        .is_some_and(|preview| preview.is_event)
 }
 
 /// Admits, reads and stores the body of a request.
@@ -186,26 +194,28 @@ pub(super) async fn ingest_body(
     let count = |refusal: &Refusal| format.count_refusal(refusal);
     let (parts, body) = request.into_parts();
     let key = headers::idempotency_key(&parts.headers).inspect_err(count)?;
-    let bytes_max = bytes_max.min(service.admit(caller, format)?);
+    // Errors share their limits with logs and spans, which pause after a 429.
+    let admission = admitted(is_event(&parts.extensions), || {
+        service.admit(caller, format)
+    });
+    let bytes_max = bytes_max.min(admission.await?);
     let plain = inbound::plain(&parts, body, bytes_max)
         .await
         .inspect_err(count)?;
     let peer = parts.extensions.get::<ConnectInfo<SocketAddr>>();
     let header = |name: &str| parts.headers.get(name)?.to_str().ok();
     let mut origin = service.origin(peer.map(|peer| peer.0.ip()), header);
-    let is_sentry =
-        matches!(format, Format::Source(source, _) if source.protocol == Protocol::Sentry);
-    if is_sentry {
-        // A node without keys takes the text of the DSN for a name, unless it looks like a key.
-        let text =
-            headers::dsn_key(&parts).filter(|text| !caller.has_key() && text.len() < KEY_BYTES_MIN);
+    let preview = parts.extensions.get::<Preview>();
+    if let Some(preview) = preview {
+        // A node without keys takes the text of the DSN for a name.
+        let text = preview.name.clone().filter(|_| !caller.has_key());
         origin.name = text
             .or_else(|| caller.key_name().map(str::to_owned))
             .filter(|name| !name.is_empty());
     }
     let attempt =
         || service.ingest_from(origin.clone(), caller, format, plain.clone(), key.clone());
-    retried(is_sentry, attempt).await
+    retried(preview.is_some(), attempt).await
 }
 
 fn to_json(protocol: Protocol, receipt: &Receipt) -> IngestReceipt<'_> {

@@ -54,8 +54,19 @@ impl Compression {
         }
     }
 
+    pub(super) fn invalid(self, error: impl std::fmt::Display) -> Refusal {
+        Refusal::Invalid(format!(
+            "body: {}: {error}; check that the encoding header matches the body",
+            self.as_str()
+        ))
+    }
+
     /// A reader of the plain bytes, which fails with `WouldBlock` after each `step_bytes` of `body`.
-    fn decoder(self, body: &[u8], step_bytes: usize) -> io::Result<Box<dyn Read + Send + '_>> {
+    pub(super) fn decoder(
+        self,
+        body: &[u8],
+        step_bytes: usize,
+    ) -> io::Result<Box<dyn Read + Send + '_>> {
         let input = Steps {
             rest: body,
             left: step_bytes,
@@ -81,12 +92,7 @@ impl Compression {
         bytes_max: usize,
         limits: &BodyLimits,
     ) -> Result<Bytes, Refusal> {
-        let invalid = |error| {
-            Refusal::Invalid(format!(
-                "body: {}: {error}; check that the encoding header matches the body",
-                self.as_str()
-            ))
-        };
+        let invalid = |error| self.invalid(error);
         if self == Self::Identity {
             return Ok(body);
         }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
+use futures::StreamExt as _;
 use http_body_util::BodyExt as _;
 use hyper::body::Body as _;
 use tokio::time::{Instant, timeout};
@@ -99,6 +100,23 @@ impl Receiver {
             return Err(limits.too_large("too many bytes", bytes_max));
         }
         Ok(body)
+    }
+
+    /// Reads up to `bytes` bytes, and leaves a body that still starts with them.
+    pub(super) async fn peek(
+        body: &mut Body,
+        bytes: usize,
+        limits: &BodyLimits,
+    ) -> Result<Bytes, Refusal> {
+        let mut receiver = Self::new(std::mem::take(body));
+        let start = receiver.read(bytes, limits).await?;
+        *body = if start.len() < bytes {
+            Body::from(start.clone())
+        } else {
+            let received = futures::stream::iter([start.clone(), receiver.chunk].map(Ok));
+            Body::from_stream(received.chain(receiver.body.into_data_stream()))
+        };
+        Ok(start)
     }
 
     /// Reads `bytes` bytes, or fewer if the body ends.

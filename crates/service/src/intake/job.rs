@@ -71,7 +71,12 @@ impl Job {
                 self.charge(0);
                 Stopped::Refused(Refusal::Invalid(error.to_string()))
             })?;
-        if let Some(redaction) = self.settings.redactions.for_tenant(&self.context.tenant) {
+        let is_redacted = matches!(self.format, Format::Source(source, _) if source.is_redacted);
+        if let Some(redaction) = self
+            .settings
+            .redactions
+            .for_tenant(&self.context.tenant, is_redacted)
+        {
             decoded = redaction.apply(decoded);
         }
         let decoded = self.reserved.apply(decoded);

@@ -3,15 +3,17 @@
 use regex::Regex;
 use watershed_schema::Column;
 
-use super::InvalidRules;
 use super::rules::invalid;
 use super::text::Replacement;
+use super::{InvalidRules, strict};
 
 /// One kind of comparison for everything, so that what is suspected and what is dropped cannot differ.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Names {
     columns: Vec<Column>,
     of_keys: Option<OfKeys>,
+    /// The words of the strict rules.
+    words: Option<Regex>,
 }
 
 #[derive(Clone, Debug)]
@@ -42,7 +44,19 @@ impl Names {
         Ok(Self {
             columns,
             of_keys: Some(OfKeys::new(keys)?),
+            words: None,
         })
+    }
+
+    pub(super) fn add_strict(&mut self) -> Result<(), InvalidRules> {
+        self.words = Some(strict::words()?);
+        Ok(())
+    }
+
+    fn has_word(&self, text: &str) -> bool {
+        self.words
+            .as_ref()
+            .is_some_and(|words| words.is_match(text))
     }
 
     /// Whether a member of this name disappears.
@@ -50,6 +64,7 @@ impl Names {
         self.of_keys
             .as_ref()
             .is_some_and(|keys| keys.name.is_match(name))
+            || self.has_word(name) && !strict::is_exempt(name)
     }
 
     pub(super) fn drops_column(&self, column: Column) -> bool {
@@ -65,6 +80,7 @@ impl Names {
         self.of_keys
             .as_ref()
             .is_some_and(|keys| keys.anywhere.is_match(text) || text.contains("\\u"))
+            || self.has_word(text)
     }
 
     pub(super) fn parameters(&self) -> Option<Replacement> {

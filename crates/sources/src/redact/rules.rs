@@ -1,19 +1,20 @@
 //! Rules as settings have them, and which tenant has which.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
 use watershed_schema::{InvalidTenant, TenantId};
 
 use super::{Redaction, builtin};
 
-/// The data that must not be stored. Nothing by default.
+/// The data that must not be stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Rules {
     /// The usual secrets: passwords, tokens, cookies, authorization headers, secrets in URLs, card numbers. Those are looked for in texts and
-    /// in JSON, also where they are numbers; integers of OTLP and of columns are left alone.
-    pub builtin: bool,
+    /// in JSON, also where they are numbers; integers of OTLP and of columns are left alone. Unset, the source decides.
+    pub builtin: Option<bool>,
     /// Names whose members, attributes and columns disappear, whatever their case, at any depth; `password` is also the
     /// last part of `user.password`. In texts, a parameter `password=…` loses its value.
     pub keys: Vec<String>,
@@ -35,8 +36,8 @@ pub struct Pattern {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Settings {
-    /// Remove credentials, cookies, secrets in URLs and card numbers.
-    pub builtin: bool,
+    /// Remove credentials, cookies, secrets in URLs and card numbers. Unset, it is on for [Sentry's SDKs](sentry.md#secrets) and off for other sources.
+    pub builtin: Option<bool>,
     /// Keys to remove, at any depth and in any letter case.
     pub keys: Vec<String>,
     /// Regular expressions to replace, each a `pattern` and a `replacement`.
@@ -88,8 +89,15 @@ pub enum InvalidRules {
 /// The rules of every tenant, compiled.
 #[derive(Clone, Debug, Default)]
 pub struct Redactions {
-    others: Option<Redaction>,
-    tenants: BTreeMap<TenantId, Option<Redaction>>,
+    others: Option<Compiled>,
+    tenants: BTreeMap<TenantId, Option<Compiled>>,
+}
+
+/// Rules other than the default ones. `None` removes nothing.
+#[derive(Clone, Debug)]
+struct Compiled {
+    usual: Option<Redaction>,
+    strict: Option<Redaction>,
 }
 
 impl Redactions {
@@ -123,22 +131,37 @@ impl Redactions {
         })
     }
 
-    /// The redaction of a tenant's events, if there is any.
+    /// The redaction of a tenant's events, if there is any. `is_redacted` is
+    /// [that of their source](crate::registry::Source::is_redacted).
     #[must_use]
-    pub fn for_tenant(&self, tenant: &TenantId) -> Option<&Redaction> {
-        self.tenants.get(tenant).unwrap_or(&self.others).as_ref()
+    pub fn for_tenant(&self, tenant: &TenantId, is_redacted: bool) -> Option<&Redaction> {
+        // Most nodes never need it.
+        static DEFAULT: LazyLock<Redaction> = LazyLock::new(|| {
+            Redaction::strict(&Rules::default()).expect("invariant: the built-in rules are valid")
+        });
+        match self.tenants.get(tenant).unwrap_or(&self.others) {
+            Some(compiled) if is_redacted => compiled.strict.as_ref(),
+            Some(compiled) => compiled.usual.as_ref(),
+            None => is_redacted.then(|| &*DEFAULT),
+        }
     }
 }
 
-fn compiled(rules: &Rules) -> Result<Option<Redaction>, InvalidRules> {
-    (*rules != Rules::default())
-        .then(|| Redaction::new(rules))
-        .transpose()
+fn compiled(rules: &Rules) -> Result<Option<Compiled>, InvalidRules> {
+    if *rules == Rules::default() {
+        return Ok(None);
+    }
+    let removes =
+        rules.builtin != Some(false) || !rules.keys.is_empty() || !rules.patterns.is_empty();
+    Ok(Some(Compiled {
+        usual: removes.then(|| Redaction::new(rules)).transpose()?,
+        strict: removes.then(|| Redaction::strict(rules)).transpose()?,
+    }))
 }
 
 /// All keys, in lower case.
-pub(super) fn keys(rules: &Rules) -> Vec<String> {
-    let builtin = if rules.builtin { builtin::KEYS } else { &[] };
+pub(super) fn keys(rules: &Rules, has_builtin: bool) -> Vec<String> {
+    let builtin = if has_builtin { builtin::KEYS } else { &[] };
     rules
         .keys
         .iter()
@@ -173,7 +196,7 @@ mod tests {
             ..Settings::default()
         };
         let redactions = Redactions::new(&settings).unwrap();
-        let of = |name| redactions.for_tenant(&TenantId::new(name).unwrap());
+        let of = |name| redactions.for_tenant(&TenantId::new(name).unwrap(), false);
         let drops = |name, key| of(name).unwrap().names.drops(key);
         assert!(
             drops("globex", "a")
@@ -184,7 +207,7 @@ mod tests {
         assert!(
             of("open").is_none()
                 && Redactions::default()
-                    .for_tenant(&TenantId::default())
+                    .for_tenant(&TenantId::default(), false)
                     .is_none()
         );
     }
@@ -198,7 +221,7 @@ mod tests {
             };
             let keys = keys.iter().map(|key| (*key).to_owned()).collect();
             let rules = Rules {
-                builtin: false,
+                builtin: Some(false),
                 keys,
                 patterns: patterns.iter().map(pattern).collect(),
             };

@@ -2,14 +2,15 @@
 
 use std::borrow::Cow;
 
+use serde_json::value::RawValue;
 use watershed_schema::{Column, EventType};
 
 use super::stack::Exception;
-use super::{Envelope, inner, values};
-use crate::Fault;
+use super::{Envelope, inner, list, message};
 use crate::attributes::Attributes;
 use crate::json::{Loose as _, Members, Object, quoted};
 use crate::rows::{Row, Rows};
+use crate::{Fault, Warning};
 
 /// The newest of them are kept.
 const BREADCRUMBS_MAX: usize = 100;
@@ -19,15 +20,11 @@ pub(super) fn add(
     envelope: &Envelope<'_>,
     rows: &mut Rows<'_>,
 ) -> Result<(), Fault> {
-    let entry = [inner(event, "logentry"), inner(event, "message")];
-    let formatted = entry.iter().find_map(|entry| {
-        entry
-            .text("formatted")
-            .or_absent()
-            .or_else(|| entry.text("message").or_absent())
-    });
-    let message = formatted.or_else(|| event.text("message").or_absent());
+    let message = message::of(event);
     let exception = Exception::of(event, message.is_some());
+    if let Some(reason) = exception.as_ref().and_then(Exception::truncation) {
+        rows.warn_with(Warning::TruncatedValue, || reason);
+    }
     rows.add(EventType::Log, |row| {
         let time_us = envelope.time(event, "timestamp")?;
         match event.id("event_id")? {
@@ -123,7 +120,11 @@ fn write_device(event: &Object<'_>, row: &mut Row<'_, '_>) {
         Column::OsName,
         inner(&contexts, "os").text("name").or_absent(),
     );
-    let mut context = contexts.rest(&["trace"]);
+    let mut context = contexts.rest(&["trace", "request", "response"]);
+    for name in ["request", "response"] {
+        let kept = inner(&contexts, name).rest(&["body", "cookies", "data", "headers"]);
+        context.maybe(name, kept.finish());
+    }
     context.maybe(
         "user",
         inner(event, "user")
@@ -140,22 +141,14 @@ fn details(event: &Object<'_>) -> Members {
     let mut data = event
         .only(|name| matches!(name, "platform" | "extra" | "fingerprint" | "dist"))
         .rest(&[]);
-    let all = values(event, "breadcrumbs");
-    let newest = Vec::from_iter(
-        all[all.len().saturating_sub(BREADCRUMBS_MAX)..]
-            .iter()
-            .map(|raw| raw.get()),
-    );
+    let breadcrumbs = list::values(event, "breadcrumbs").map(RawValue::get);
+    let (newest, _) = list::last(breadcrumbs, BREADCRUMBS_MAX);
     data.maybe(
         "breadcrumbs",
         (!newest.is_empty()).then(|| format!("[{}]", newest.join(","))),
     );
     let mut ids = Members::default();
-    let images = inner(event, "debug_meta")
-        .list("images")
-        .or_absent()
-        .unwrap_or_default();
-    for image in images.into_iter().filter_map(Object::of) {
+    for image in list::items(inner(event, "debug_meta").raw("images")).filter_map(Object::of) {
         let [file, id]: [Option<Cow<'_, str>>; 2] =
             ["code_file", "debug_id"].map(|name| image.text(name).or_absent());
         if let Some((file, id)) = file.zip(id) {

@@ -3,44 +3,57 @@
 use std::borrow::Cow;
 
 use serde_json::json;
+use serde_json::value::RawValue;
 use watershed_grouping::frame_mark;
 use watershed_schema::Column;
 
-use super::{inner, values};
+use super::{inner, list};
 use crate::json::{self, Loose as _, Members, Object};
 use crate::rows::Row;
 
 /// The innermost frames of the application whose lines of code and variables are kept.
 const DETAILED_FRAMES_MAX: usize = 3;
+/// The lines of code that are kept on each side of a frame's own.
+const CONTEXT_LINES_MAX: usize = 50;
+/// The innermost frames of an exception that are kept.
+const FRAMES_MAX: usize = 250;
+/// The exceptions that are kept, from the reported one on.
+const CHAIN_MAX: usize = 100;
 
 /// A reported exception, with its causes.
 pub(super) struct Exception<'a> {
     /// The reported one first.
     chain: Vec<Link<'a>>,
+    skipped_causes: usize,
     platform: Cow<'a, str>,
 }
 
 struct Link<'a> {
     kind: String,
     message: Cow<'a, str>,
-    mechanism: Object<'a>,
-    /// The innermost first.
-    frames: Vec<Object<'a>>,
+    handled: Option<&'a RawValue>,
+    /// The innermost last.
+    frames: Vec<&'a RawValue>,
+    skipped_frames: usize,
 }
 
 impl<'a> Link<'a> {
     fn of(value: &Object<'a>) -> Self {
         let name = |name| value.text(name).or_absent().filter(|text| !text.is_empty());
-        let frames = inner(value, "stacktrace")
-            .list("frames")
-            .or_absent()
-            .unwrap_or_default();
+        let all = list::items(inner(value, "stacktrace").raw("frames"));
+        let (frames, skipped_frames) = list::last(all, FRAMES_MAX);
         Self {
             kind: Vec::from_iter(name("module").into_iter().chain(name("type"))).join("."),
             message: value.id("value").or_absent().unwrap_or_default(),
-            mechanism: inner(value, "mechanism"),
-            frames: frames.into_iter().rev().filter_map(Object::of).collect(),
+            handled: inner(value, "mechanism").raw("handled"),
+            frames,
+            skipped_frames,
         }
+    }
+
+    /// The innermost first.
+    fn frames(&self) -> impl DoubleEndedIterator<Item = Object<'a>> {
+        self.frames.iter().rev().copied().filter_map(Object::of)
     }
 
     fn kind(&self) -> &str {
@@ -76,15 +89,23 @@ fn function<'a>(frame: &Object<'a>) -> Cow<'a, str> {
 impl<'a> Exception<'a> {
     /// `None` for a message, to which SDKs attach a stack as an exception without a type.
     pub(super) fn of(event: &Object<'a>, has_message: bool) -> Option<Self> {
-        let all = values(event, "exception")
-            .into_iter()
-            .rev()
-            .filter_map(Object::of);
-        let chain = Vec::from_iter(all.map(|value| Link::of(&value)));
+        let (kept, skipped_causes) = list::last(list::values(event, "exception"), CHAIN_MAX);
+        let kept = kept.into_iter().rev().filter_map(Object::of);
+        let chain = Vec::from_iter(kept.map(|value| Link::of(&value)));
         let is_message = has_message && chain.first()?.kind.is_empty();
         (!is_message && !chain.is_empty()).then(|| Self {
             chain,
+            skipped_causes,
             platform: text(event, "platform"),
+        })
+    }
+
+    /// Names the frames and causes that are left out, if there are any.
+    pub(super) fn truncation(&self) -> Option<String> {
+        let frames: usize = self.chain.iter().map(|link| link.skipped_frames).sum();
+        let causes = self.skipped_causes;
+        (frames + causes > 0).then(|| {
+            format!("exception: {frames} frames beyond {FRAMES_MAX} and {causes} causes beyond {CHAIN_MAX}")
         })
     }
 
@@ -101,17 +122,13 @@ impl<'a> Exception<'a> {
             Some(&reported.message).filter(|text| !text.is_empty()),
         );
         row.text(Column::ErrorStack, Some(self.stack().trim_end()));
-        data.maybe(
-            "handled",
-            reported.mechanism.raw("handled").map(|raw| raw.get()),
-        );
+        data.maybe("handled", reported.handled.map(RawValue::get));
         let own = reported
-            .frames
-            .iter()
+            .frames()
             .filter(|frame| frame.bool("in_app").or_absent() != Some(false));
         let keeps_variables = row.context().keeps_variables;
         let excerpts = Vec::from_iter(
-            own.filter_map(|frame| excerpt(frame, keeps_variables))
+            own.filter_map(|frame| excerpt(&frame, keeps_variables))
                 .take(DETAILED_FRAMES_MAX),
         );
         data.maybe(
@@ -130,10 +147,9 @@ impl<'a> Exception<'a> {
                     ""
                 };
                 out += "Traceback (most recent call last):\n";
-                link.frames
-                    .iter()
+                link.frames()
                     .rev()
-                    .for_each(|frame| self.write_frame(frame, &mut out));
+                    .for_each(|frame| self.write_frame(&frame, &mut out));
                 out.extend([&link.title(), "\n"]);
             }
             return out;
@@ -145,9 +161,8 @@ impl<'a> Exception<'a> {
                 "  [cause]: "
             };
             out.extend([if at > 0 { cause } else { "" }, &link.title(), "\n"]);
-            link.frames
-                .iter()
-                .for_each(|frame| self.write_frame(frame, &mut out));
+            link.frames()
+                .for_each(|frame| self.write_frame(&frame, &mut out));
         }
         out
     }
@@ -207,13 +222,10 @@ fn excerpt(frame: &Object<'_>, keeps_variables: bool) -> Option<String> {
         frame.int("lineno").or_absent()?,
     );
     let [before, after] = ["pre_context", "post_context"].map(|name| {
-        let lines = frame.list(name).or_absent().unwrap_or_default();
-        Vec::from_iter(
-            lines
-                .into_iter()
-                .map(|raw| json::string(raw.get()).unwrap_or_default()),
-        )
+        list::items(frame.raw(name)).map(|raw| json::string(raw.get()).unwrap_or_default())
     });
+    let (before, _) = list::last(before, CONTEXT_LINES_MAX);
+    let after = Vec::from_iter(after.take(CONTEXT_LINES_MAX));
     let first_line = line.saturating_sub_unsigned(before.len() as u64);
     let lines = [before, vec![code], after].concat();
     let excerpt = json!({ "function": function(frame), "file": path(frame), "line": line, "first_line": first_line, "lines": lines }).to_string();

@@ -24,7 +24,7 @@ const ROUNDS: usize = 2_000;
 /// Redaction reads whatever was taken.
 static REDACTION: LazyLock<Redaction> = LazyLock::new(|| {
     Redaction::new(&Rules {
-        builtin: true,
+        builtin: Some(true),
         ..Rules::default()
     })
     .unwrap()

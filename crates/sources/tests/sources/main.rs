@@ -25,6 +25,7 @@ mod redact_all;
 mod replay;
 mod round_trip;
 mod segment;
+mod sentry;
 mod series;
 mod snippet;
 mod snippet_errors;

@@ -333,7 +333,7 @@ fn symbols_cannot_expand_without_limit() {
 #[test]
 fn redacted_sample_has_the_series_of_what_is_stored() {
     let rules = Rules {
-        builtin: true,
+        builtin: Some(true),
         keys: Vec::new(),
         patterns: Vec::new(),
     };

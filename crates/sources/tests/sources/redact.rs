@@ -27,7 +27,7 @@ fn rules(builtin: bool, keys: &[&str], patterns: &[(&str, &str)]) -> Redaction {
     };
     let keys = keys.iter().map(|key| (*key).to_owned()).collect();
     Redaction::new(&Rules {
-        builtin,
+        builtin: Some(builtin),
         keys,
         patterns: patterns.iter().map(pattern).collect(),
     })

@@ -22,7 +22,7 @@ static REDACTION: LazyLock<Redaction> = LazyLock::new(|| {
         replacement: "[-]".into(),
     }];
     Redaction::new(&Rules {
-        builtin: false,
+        builtin: Some(false),
         keys: KEYS.map(str::to_owned).into(),
         patterns,
     })

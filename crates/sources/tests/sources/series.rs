@@ -136,7 +136,7 @@ fn retry_is_the_same_point_in_any_request() {
 #[test]
 fn redacted_point_has_the_series_of_what_is_stored() {
     let rules = Rules {
-        builtin: false,
+        builtin: Some(false),
         keys: vec!["user".into()],
         patterns: vec![Pattern {
             pattern: "shop|calls".into(),
@@ -159,7 +159,7 @@ fn redacted_point_has_the_series_of_what_is_stored() {
 fn equal_deltas_are_a_retry_only_in_the_same_request() {
     let (one, secret) = (point(&LABELS[..1], 1.0), point(&LABELS, 1.0));
     let rules = Rules {
-        builtin: false,
+        builtin: Some(false),
         keys: vec!["user".into()],
         patterns: Vec::new(),
     };
@@ -183,7 +183,7 @@ fn equal_deltas_are_a_retry_only_in_the_same_request() {
 #[test]
 fn point_keeps_its_identity_when_its_neighbour_is_redacted() {
     let rules = Rules {
-        builtin: false,
+        builtin: Some(false),
         keys: vec!["user".into()],
         patterns: Vec::new(),
     };

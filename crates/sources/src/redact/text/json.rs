@@ -208,7 +208,7 @@ mod tests {
             replacement: "mail".into(),
         };
         let rules = Rules {
-            builtin: false,
+            builtin: Some(false),
             keys: vec!["secret".into(), "a/b".into()],
             patterns: vec![pattern],
         };
@@ -284,7 +284,7 @@ mod tests {
     #[test]
     fn card_numbers_that_are_numbers_become_texts() {
         let redaction = Redaction::new(&Rules {
-            builtin: true,
+            builtin: Some(true),
             ..Rules::default()
         })
         .unwrap();

@@ -51,7 +51,7 @@ fn truncation_does_not_defeat_redaction() {
         64,
     );
     let redaction = Redaction::new(&Rules {
-        builtin: true,
+        builtin: Some(true),
         ..Rules::default()
     })
     .unwrap();

@@ -126,7 +126,7 @@ fn settings_are_written_like_this() {
         [tenants.open]
     "#;
     let redactions = Redactions::new(&toml::from_str::<Settings>(text).unwrap()).unwrap();
-    let of = |name: &str| redactions.for_tenant(&TenantId::new(name).unwrap());
+    let of = |name: &str| redactions.for_tenant(&TenantId::new(name).unwrap(), false);
     let sent = r#"{"iban":1,"email":2,"cookie":3,"x":"123-45"}"#;
     assert_eq!(
         redacted(of("globex").unwrap(), Column::Data, sent).unwrap(),
@@ -146,7 +146,7 @@ fn settings_are_written_like_this() {
     assert!(
         Redactions::new(&toml::from_str("").unwrap())
             .unwrap()
-            .for_tenant(&TenantId::default())
+            .for_tenant(&TenantId::default(), false)
             .is_none()
     );
 }
