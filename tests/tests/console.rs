@@ -75,6 +75,11 @@ fn sentry() {
 }
 
 #[test]
+fn sentry_setups() {
+    run("sentry-setups");
+}
+
+#[test]
 fn services() {
     run("services");
 }

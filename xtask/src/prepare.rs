@@ -66,10 +66,10 @@ pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
             node(&example.join("package.json"), &folder.join(name))?;
         }
     }
-    environment(
-        &root.join("tests/foreign/requirements-readers.txt"),
-        &folder.join("readers"),
-    )?;
+    for name in ["old-sentry", "readers"] {
+        let pins = root.join(format!("tests/foreign/requirements-{name}.txt"));
+        environment(&pins, &folder.join(name))?;
+    }
     node(
         &root.join("tests/foreign/package.json"),
         &folder.join("node"),
