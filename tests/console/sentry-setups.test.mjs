@@ -6,7 +6,7 @@ import { createServer } from "node:http";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { brotliCompressSync, constants, deflateSync, gzipSync } from "node:zlib";
-import { bundle, dsn, run, SENTRY, sentryCli, sentryCli2 } from "./support/bundles.mjs";
+import { bundle, dsn, run, SENTRY, sentryCli, sentryCli2, sentryVariables } from "./support/bundles.mjs";
 import { listen, ROOT, startServer, TARGET, temporaryFolder } from "./support/server.mjs";
 
 const admin_key = crypto.randomUUID();
@@ -172,12 +172,30 @@ test("a long rate limit names its categories, and pages can read it", async () =
   assert.equal((await send("event", { message: "late" })).headers.get("x-sentry-rate-limits"), "60::key");
 });
 
+/** Returns the folder of a bundled project with one commit. @param {string} main */
+async function checkout(main) {
+  const cwd = bundle("1", main);
+  for (const words of ["init", `remote add origin ${server.http}/shop/web.git`, "commit --allow-empty -m first"])
+    await run("git", `-c user.name=Ann -c user.email=ann@shop.example ${words}`.split(" "), { cwd });
+  return cwd;
+}
+
+test("the plugin for Vite creates a release with commits and a deploy", async () => {
+  const main = `const plugins = require("@sentry/vite-plugin").sentryVitePlugin({
+      telemetry: false,
+      sourcemaps: { disable: true },
+      release: { name: "1", setCommits: { auto: true }, deploy: { env: "production" } },
+      errorHandler(error) { throw error; },
+    });
+    for (const { writeBundle } of plugins) (writeBundle?.handler ?? writeBundle)?.({ dir: "dist" }, {});`;
+  const env = { ...sentryVariables(server, await key("plugin", "edit")), PATH: process.env.PATH };
+  const { stderr } = await run(process.execPath, ["-e", main], { cwd: await checkout(""), env });
+  assert.match(stderr, /local git history/);
+});
+
 for (const [version, command] of Object.entries({ 2: sentryCli2, 3: sentryCli }))
   test(`sentry-cli ${version}: the commands that the bundler plugins run`, async () => {
-    const [builder, cwd] = [await key(`builder${version}`, "edit"), bundle("1", `BUGS[0](${version})`)];
-    const git = (...words) => run("git", ["-c", "user.name=Ann", "-c", "user.email=ann@shop.example", ...words], { cwd });
-    await git("init");
-    await git("commit", "--allow-empty", "--message", "first");
+    const [builder, cwd] = [await key(`builder${version}`, "edit"), await checkout(`BUGS[0](${version})`)];
     const release = `shop@${version}`;
     for (const words of [
       `releases new ${release}`,

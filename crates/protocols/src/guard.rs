@@ -41,7 +41,6 @@ pub(crate) use endpoints::access_rule;
 #[cfg(test)]
 pub(crate) use endpoints::http_endpoints;
 pub use endpoints::is_stream;
-pub(crate) use sentry::Preview;
 
 struct Guard {
     port: Port,

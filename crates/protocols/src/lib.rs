@@ -14,6 +14,7 @@ mod otlp;
 mod patience;
 mod port;
 pub mod postgres;
+mod preview;
 mod sql;
 
 use axum::Router;

@@ -75,11 +75,13 @@ export const sentryVariables = (server, key) => ({
 });
 
 /** Both versions have a program of the same name. */
-const command = (name) => (server, key, cwd, ...words) =>
-  run(join(SENTRY, name, "bin/sentry-cli"), words, {
-    cwd,
-    env: { ...sentryVariables(server, key), PATH: process.env.PATH },
-  });
+const command =
+  (name) =>
+  (server, key, cwd, ...words) =>
+    run(join(SENTRY, name, "bin/sentry-cli"), words, {
+      cwd,
+      env: { ...sentryVariables(server, key), PATH: process.env.PATH },
+    });
 export const [sentryCli2, sentryCli] = ["sentry-cli-2", "@sentry/cli"].map(command);
 
 export const dsn = (server, key) => `${server.http.replace("://", `://${key}@`)}/1`;

@@ -138,6 +138,7 @@ const TABLE: &[Endpoint] = &[
     get("/api/0/organizations/{organization}/releases/{version}/", Edit),
     Endpoint { method: "PUT", ..get("/api/0/organizations/{organization}/releases/{version}/", Edit) },
     post("/api/0/organizations/{organization}/releases/{version}/deploys/", Edit),
+    get("/api/0/organizations/{organization}/repos/", Edit),
     post("/api/0/projects/{organization}/{project}/releases/", Edit),
     get("/api/0/projects/{organization}/{project}/releases/{version}/", Edit),
     Endpoint { method: "PUT", ..get("/api/0/projects/{organization}/{project}/releases/{version}/", Edit) },

@@ -7,18 +7,10 @@ use watershed_sources::sentry;
 
 use super::credential;
 use crate::inbound;
+use crate::preview::Preview;
 
 /// The length of Sentry's own keys. Ours are longer.
 const KEY_BYTES_MIN: usize = 32;
-
-/// The facts about such a request, in its extensions.
-#[derive(Clone)]
-pub(crate) struct Preview {
-    /// The text in place of the DSN's key, unless it looks like a key.
-    pub(crate) name: Option<String>,
-    /// Whether it reports an error or a message.
-    pub(crate) is_event: bool,
-}
 
 /// Adds the [`Preview`], and returns the key of the DSN. That in the envelope counts only if the
 /// request has no other, so a tunnel can add a key of its own.

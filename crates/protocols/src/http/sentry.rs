@@ -54,6 +54,8 @@ pub(super) fn routes() -> Router<Context> {
     });
     let named = async |Path(Release { version })| respond(Ok(release(&version.into())));
     let deployed = post(async |request| respond(body(request).await.map(deploy)));
+    // Without a repository, the tools take the commits of a release from the checkout.
+    let repositories = get(async || respond(Ok(json!([]))));
     Router::new()
         .route("/api/0/organizations/{organization}/chunk-upload/", chunks)
         .route(
@@ -72,6 +74,7 @@ pub(super) fn routes() -> Router<Context> {
             "/api/0/organizations/{organization}/releases/{version}/deploys/",
             deployed,
         )
+        .route("/api/0/organizations/{organization}/repos/", repositories)
         .route(
             "/api/0/projects/{organization}/{project}/releases/",
             created,
@@ -88,7 +91,7 @@ pub(super) fn refuse(refusal: &Refusal, is_event: bool) -> Response {
     if response.status() == StatusCode::TOO_MANY_REQUESTS
         && let Some(seconds) = response.headers().get(RETRY_AFTER)
     {
-        // No category stands for all.
+        // An empty list means all categories.
         let categories = if is_event { "" } else { BULK };
         let limit = [seconds.as_bytes(), b":", categories.as_bytes(), b":key"].concat();
         let limit = limit

@@ -21,8 +21,8 @@ use super::address::Address;
 use super::openapi::{self, Draft, Part, Route};
 use super::typed::Typed;
 use super::{Authenticated, Context, answer, remote_write, sentry};
-use crate::guard::Preview;
 use crate::patience::{admitted, retried};
+use crate::preview::Preview;
 use crate::{headers, inbound};
 
 const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
