@@ -59,13 +59,8 @@ impl Example {
     }
 
     fn faults(&self) -> Vec<String> {
-        static REDACTION: LazyLock<Redaction> = LazyLock::new(|| {
-            let rules = Rules {
-                builtin: true,
-                ..Rules::default()
-            };
-            Redaction::new(&rules).unwrap()
-        });
+        static REDACTION: LazyLock<Redaction> =
+            LazyLock::new(|| Redaction::strict(&Rules::default()).unwrap());
         let cost = |document: &Value| {
             let body = self.body(document);
             measure(|| {

@@ -10,10 +10,11 @@ use serde_json::value::RawValue;
 use watershed_schema::limits::RECORD_BYTES_MAX;
 use watershed_schema::{Column, EventType};
 
+use crate::application::Application;
 use crate::json::{self, Loose as _, Members, Object};
 use crate::rows::{Row, Rows};
 use crate::trace_context::TraceParent;
-use crate::{Context, Fault, InvalidRequest, Transformed, application, clock, members};
+use crate::{Context, Fault, InvalidRequest, Transformed, clock, members};
 
 /// One kind of request.
 pub(crate) struct Kind {
@@ -54,14 +55,12 @@ impl Kind {
         });
         let sent_at_us = members.time("sentAt").or_absent();
         // Each record looks here: an envelope of a million members must not cost a million looks for each.
-        let members = members.only(|name| {
-            [&SHARED, self.shared, &application::MEMBERS]
-                .iter()
-                .any(|names| names.contains(&name))
-        });
+        let is_shared = |name: &str| SHARED.contains(&name) || self.shared.contains(&name);
         Ok((
             Envelope {
-                members,
+                members: members.only(is_shared),
+                application: Application::of(&members),
+                trace: TraceParent::of(&members),
                 rest,
                 bytes,
                 sent_at_us,
@@ -74,6 +73,8 @@ impl Kind {
 #[derive(Default)]
 struct Envelope<'a> {
     members: Object<'a>,
+    application: Application<'a>,
+    trace: TraceParent<'a>,
     /// Members without a column: they go to `context`.
     rest: Option<Box<RawValue>>,
     /// The size without the records.
@@ -130,7 +131,7 @@ impl<'a> Sent<'_, 'a> {
     pub(crate) fn trace(&self) -> TraceParent<'a> {
         let own = TraceParent::of(self.record);
         if own == TraceParent::default() {
-            TraceParent::of(&self.envelope.members)
+            self.envelope.trace.clone()
         } else {
             own
         }
@@ -139,7 +140,7 @@ impl<'a> Sent<'_, 'a> {
     /// Writes the URL of the page, and its route.
     pub(crate) fn write_page(&self, url: Option<&str>, row: &mut Row<'_, '_>) {
         row.url(url);
-        application::write_route(self.record, &self.envelope.members, row);
+        self.envelope.application.write_route(self.record, row);
     }
 
     /// Writes the columns of the visitor and the service, and the remaining fields of the envelope.
@@ -157,7 +158,7 @@ impl<'a> Sent<'_, 'a> {
             Column::HttpUserAgent,
             self.either(|object| object.text("userAgent"))?,
         );
-        application::write_service(self.record, &self.envelope.members, row);
+        self.envelope.application.write_service(self.record, row);
         row.json(Column::Context, self.envelope.rest.as_deref());
         Ok(())
     }

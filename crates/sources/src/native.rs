@@ -37,7 +37,7 @@ fn events(batch: &[u8], context: &Context) -> Result<Transformed, InvalidRequest
         closed: Vec::new(),
         rows: 0,
         shared_bytes: 0,
-        shared: Vec::new(),
+        shared: Vec::with_capacity(parts.shared.len()),
         body: Vec::new(),
         unfolded_bytes: 0,
     };

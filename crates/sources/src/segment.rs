@@ -10,9 +10,10 @@ use std::borrow::Cow;
 use serde_json::value::RawValue;
 use watershed_schema::{Column, EventType};
 
+use crate::application::Application;
 use crate::json::{self, Loose as _, Object, missing, quoted};
 use crate::rows::{Row, Rows};
-use crate::{Context, Fault, InvalidRequest, Transformed, application, clock};
+use crate::{Context, Fault, InvalidRequest, Transformed, clock};
 
 const SOURCE: &str = "segment";
 /// Largest message, bytes: Segment's own limit.
@@ -137,8 +138,8 @@ fn transform(
             call,
             sent_at,
             context: whole.raw("context"),
-            application: whole
-                .only(|name| messages.is_some() && application::MEMBERS.contains(&name)),
+            application: (messages.as_ref())
+                .map_or_else(Application::default, |_| Application::of(&whole)),
             is_batch: messages.is_some(),
             message_bytes_max: context.limits.segment_message_bytes_max,
         };
@@ -157,7 +158,7 @@ struct Envelope<'a> {
     sent_at: Option<i64>,
     context: Option<&'a RawValue>,
     /// The service and route of a batch, which are our extension.
-    application: Object<'a>,
+    application: Application<'a>,
     /// Whether it has messages, or is one itself.
     is_batch: bool,
     message_bytes_max: usize,

@@ -8,7 +8,7 @@ use crate::json::{Loose as _, Object};
 use crate::rows::Row;
 
 /// The trace that an event belongs to, and the span under which it happened.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TraceParent<'a> {
     trace: Option<Cow<'a, str>>,
     parent: Option<Cow<'a, str>>,

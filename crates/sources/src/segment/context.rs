@@ -6,7 +6,7 @@ use serde_json::value::RawValue;
 use watershed_schema::Column;
 
 use super::Call;
-use crate::application;
+use crate::application::Application;
 use crate::json::{Loose as _, Object};
 use crate::normalize::UrlParts;
 use crate::rows::Row;
@@ -45,9 +45,9 @@ impl<'r, 'a> About<'r, 'a> {
         }
     }
 
-    pub(super) fn write(&self, batch: &Object<'_>, row: &mut Row<'_, '_>) {
-        application::write_service(&self.context, batch, row);
-        application::write_route(&self.context, batch, row);
+    pub(super) fn write(&self, batch: &Application<'_>, row: &mut Row<'_, '_>) {
+        batch.write_service(&self.context, row);
+        batch.write_route(&self.context, row);
         self.write_page(row);
         self.write_device(row);
         self.write_place(row);

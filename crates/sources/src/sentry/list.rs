@@ -15,6 +15,7 @@ pub(super) fn items(list: Option<&RawValue>) -> impl Iterator<Item = &RawValue> 
         let mut values = serde_json::Deserializer::from_str(rest).into_iter::<&RawValue>();
         let item = values.next()?.ok()?;
         let after = rest[values.byte_offset()..].trim_ascii_start();
+        watershed_work::spend(item.get().len());
         rest = after.strip_prefix(',').unwrap_or_default();
         Some(item)
     })
