@@ -6,6 +6,7 @@ use std::sync::OnceLock;
 
 use serde::Deserialize;
 use serde::de::{Deserializer, IgnoredAny, SeqAccess, Visitor};
+use serde_json::value::RawValue;
 use sourcemap::{DecodedMap, SourceMap};
 
 use crate::functions::Lines;
@@ -46,16 +47,18 @@ pub(crate) struct Place<'a> {
 /// The members that decide whether a document is a map, and how much memory it takes.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Shape {
+struct Shape<'a> {
     mappings: Option<IgnoredAny>,
     source_root: Option<String>,
-    sources: Option<Vec<IgnoredAny>>,
+    #[serde(borrow)]
+    sources: Option<&'a RawValue>,
     sections: Option<Sections>,
 }
 
 #[derive(Deserialize)]
-struct Section {
-    map: Shape,
+struct Section<'a> {
+    #[serde(borrow)]
+    map: Shape<'a>,
 }
 
 /// The sum of [`Shape::root_bytes`] for a list of sections, which are not kept meanwhile.
@@ -82,11 +85,13 @@ impl<'de> Visitor<'de> for Sections {
     }
 }
 
-impl Shape {
-    /// Each source gets a copy of the root.
+impl Shape<'_> {
+    /// Each source is joined with a copy of the root, in a buffer that grows and is copied.
     fn root_bytes(&self) -> usize {
-        let roots = (self.source_root.as_ref().map_or(0, String::len))
-            .saturating_mul(self.sources.as_ref().map_or(0, Vec::len));
+        let sources = self.sources.map_or("", RawValue::get);
+        let count = 1 + sources.matches(',').count();
+        let roots = (self.source_root.as_ref())
+            .map_or(0, |root| root.len() * (count + 3) + 3 * sources.len());
         roots.saturating_add(self.sections.as_ref().map_or(0, |sections| sections.0))
     }
 }
@@ -123,7 +128,7 @@ impl Map {
                 file.len()
             )));
         }
-        let shape: Shape = serde_json::from_slice(document(file))
+        let shape: Shape<'_> = serde_json::from_slice(document(file))
             .map_err(|error| InvalidMap(format!("is not a source map: {error}")))?;
         if shape.mappings.is_none() && shape.sections.is_none() {
             return Err(InvalidMap(

@@ -83,9 +83,9 @@ pub fn transform(request: &[u8], context: &Context) -> Result<Transformed, Inval
 type Counts = BTreeMap<String, i64>;
 
 fn write(sent: &Sent<'_, '_>, counts: &mut Counts, row: &mut Row<'_, '_>) -> Result<(), Fault> {
+    let number = sent.record.required("type", Object::int)?;
     let session = sent.either(|object| object.id("sessionId"))?;
     let session = session.ok_or_else(|| missing("sessionId"))?;
-    let number = sent.record.required("type", Object::int)?;
     let (kind, source) = (name_of(&TYPES, number), source(number, sent.record)?);
     let time = sent.record.time("timestamp")?;
     let given = sequence(sent)?;

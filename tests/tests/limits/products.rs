@@ -31,13 +31,25 @@ fn http<'a>(node: &'a Node, path: String, headers: &[&str], body: Vec<u8>) -> In
     })
 }
 
-fn envelope<'a>(node: &'a Node, key: &str, kind: &str, payload: &str) -> Input<'a> {
-    let body = format!("{{}}\n{{\"type\":\"{kind}\"}}\n{payload}\n");
-    let (path, origin) = (
-        format!("/api/1/envelope/?sentry_key={key}"),
+/// Each request has its own public key, whose rate limit would refuse the next.
+async fn envelope<'a>(node: &'a Node, admin: &Client, times: usize, item: String) -> Input<'a> {
+    let (body, origin) = (
+        curl::gzip(format!("{{}}\n{item}\n").as_bytes()),
         format!("Origin: {ORIGIN}"),
     );
-    http(node, path, &[GZIP, &origin], curl::gzip(body.as_bytes()))
+    let (mut requests, next) = (Vec::new(), AtomicUsize::new(0));
+    for _ in 0..times {
+        let public = CreateKeyRequest {
+            scopes: vec!["ingest".to_owned()],
+            tenants: vec!["pages".to_owned()],
+            origins: vec![ORIGIN.to_owned()],
+            ..CreateKeyRequest::default()
+        };
+        let key = admin.keys().create(public).await.unwrap().secret;
+        let path = format!("/api/1/envelope/?sentry_key={key}");
+        requests.push(http(node, path, &[GZIP, &origin], body.clone()));
+    }
+    Box::new(move || requests[next.fetch_add(1, Ordering::Relaxed)]())
 }
 
 fn psql<'a>(node: &'a Node, sql: &'static str) -> Input<'a> {
@@ -102,14 +114,11 @@ async fn lines<'a>(node: &'a Node, admin: &Client) -> Input<'a> {
 }
 
 /// Each input with a part of its response.
-async fn inputs<'a>(node: &'a Node, admin: &Client) -> Vec<(Input<'a>, &'static str)> {
-    let public = CreateKeyRequest {
-        scopes: vec!["ingest".to_owned()],
-        tenants: vec!["pages".to_owned()],
-        origins: vec![ORIGIN.to_owned()],
-        ..CreateKeyRequest::default()
-    };
-    let key = admin.keys().create(public).await.unwrap().secret;
+async fn inputs<'a>(
+    node: &'a Node,
+    admin: &Client,
+    times: usize,
+) -> Vec<(Input<'a>, &'static str)> {
     let tags = Value::from_iter((0..20_000).map(|at| (format!("t{at}"), "")));
     let transaction = json!({ "tags": tags, "spans": vec![json!({}); 60_000] }).to_string();
     let frames = vec![r#"{"":1}"#; 2_000_000].join(",");
@@ -122,8 +131,26 @@ async fn inputs<'a>(node: &'a Node, admin: &Client) -> Vec<(Input<'a>, &'static 
             lines(node, admin).await,
             "ms of CPU time, the limit for its size",
         ),
-        (envelope(node, &key, "event", &event), "200 "),
-        (envelope(node, &key, "transaction", &transaction), "400 "),
+        (
+            envelope(
+                node,
+                admin,
+                times,
+                format!("{{\"type\":\"event\"}}\n{event}"),
+            )
+            .await,
+            "200 ",
+        ),
+        (
+            envelope(
+                node,
+                admin,
+                times,
+                format!("{{\"type\":\"transaction\"}}\n{transaction}"),
+            )
+            .await,
+            "400 ",
+        ),
         (bundle(node), "release: has 1000000 bytes, limit 512"),
         (
             psql(
@@ -152,7 +179,7 @@ pub(crate) async fn send_beside_writes(times: usize) {
         .key(ADMIN)
         .connect_lazy()
         .unwrap();
-    let (inputs, next) = (inputs(&node, &admin).await, AtomicUsize::new(0));
+    let (inputs, next) = (inputs(&node, &admin, times).await, AtomicUsize::new(0));
     let send = || {
         while let Some((send, expected)) = inputs.get(next.fetch_add(1, Ordering::Relaxed) / times)
         {

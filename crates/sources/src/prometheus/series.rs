@@ -1,6 +1,8 @@
 //! The messages of a series, in either version. An outer error means that the bytes are not
 //! protobuf; a fault rejects one series.
 
+use std::cmp::Ordering;
+
 use prost::Message;
 use watershed_schema::limits::RECORD_ITEMS_MAX;
 use watershed_schema::wire::{self, Fields, Malformed, Raw};
@@ -146,6 +148,15 @@ impl<'a> Metadata<'a> {
     }
 }
 
+/// Two references to one symbol are equal without a look at it, however long it is.
+fn compare(one: &str, other: &str) -> Ordering {
+    if std::ptr::eq(one, other) {
+        return Ordering::Equal;
+    }
+    watershed_work::spend(one.len().min(other.len()));
+    one.cmp(other)
+}
+
 const WRONG_TYPE: Malformed = Malformed("wire type does not fit a field of remote write");
 
 impl<'a, 'v> Texts<'a, 'v> {
@@ -182,7 +193,7 @@ impl<'a, 'v> Texts<'a, 'v> {
         let max = self.limits.value_bytes_max;
         match text {
             Some(text) if text.len() <= max => {
-                watershed_work::spend(text.len());
+                watershed_work::spend(size_of::<&str>());
                 self.bytes += text.len();
                 return Ok(text);
             }
@@ -232,8 +243,11 @@ impl<'a, 'v> Texts<'a, 'v> {
         if let Some(name) = name {
             self.refuse(field, || format!("`{}` has no value", excerpt(name)));
         }
-        labels.sort_unstable_by_key(|(name, _)| *name);
-        if let Some(pair) = labels.windows(2).find(|pair| pair[0].0 == pair[1].0) {
+        labels.sort_unstable_by(|(one, _), (other, _)| compare(one, other));
+        if let Some(pair) = labels
+            .windows(2)
+            .find(|pair| compare(pair[0].0, pair[1].0).is_eq())
+        {
             self.refuse(field, || format!("`{}` is repeated", excerpt(pair[0].0)));
         }
         Ok(labels)

@@ -2,6 +2,7 @@
 //! would reveal a short value to whoever tries all of them.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 
 use watershed_schema::wire::{Fields, Malformed, Raw};
 use watershed_schema::{
@@ -28,10 +29,11 @@ pub(super) fn renewed(batch: EventBatch, points: &mut Points) -> Result<EventBat
     let mut known = HashMap::new();
     for row in batch.rows() {
         let part = row.shared.unwrap_or_default();
-        let (common, context) = (columns(part, &all)?, payload(&row, Column::Context)?);
-        let (shared, origin) = *known
-            .entry(part.as_ptr())
-            .or_insert_with(|| (builder.shared(|row| copy(&common, row)), origin(context)));
+        if let Entry::Vacant(entry) = known.entry(part.as_ptr()) {
+            let (common, context) = (columns(part, &all)?, payload(&row, Column::Context)?);
+            entry.insert((builder.shared(|row| copy(&common, row)), origin(context)));
+        }
+        let (shared, origin) = known[&part.as_ptr()];
         let (family, series) = series_of(&row, origin, &mut points.labels)?;
         let own = columns(row.own, &all)?;
         builder.row(Some(shared), |row| {
