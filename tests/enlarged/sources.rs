@@ -16,7 +16,7 @@ use crate::allocator::measure;
 use crate::growth::faults;
 use crate::parts::{Way, enlarged, parts};
 
-/// Stands for the native events of gRPC, which have no path.
+/// The name of the native events of gRPC, which have no path.
 const GRPC: &str = "gRPC";
 
 struct Example {
