@@ -352,7 +352,7 @@ mod tests {
         let documented = scope.0.lock().cpu_max.replace(max);
         assert_eq!(documented, Some(Duration::from_secs(3) * CPU_FACTOR));
         let steps = scope.run(|| {
-            let endless = step(|| std::iter::repeat(1).for_each(watershed_work::spend));
+            let endless = step(|| (0..u64::MAX).for_each(|_| watershed_work::spend(1)));
             (0..3).for_each(|_| watershed_work::spend(MIB));
             endless
         });
