@@ -131,7 +131,7 @@ impl<B: AsRef<[u8]>> Bundle<B> {
                 ..Entry::default()
             };
             entry.check()?;
-            unpacked_bytes += bundle.size(name)?;
+            unpacked_bytes += bundle.size_within(name, usize::MAX)?.min(MAP_BYTES_MAX);
             if unpacked_bytes > unpacked_bytes_max {
                 return Err(InvalidMap(format!(
                     "the maps of the bundle have more than {unpacked_bytes_max} bytes, the limit for its size"

@@ -137,6 +137,9 @@ impl Map {
         }
         let count = |wanted: &[u8]| file.iter().filter(|byte| wanted.contains(byte)).count();
         let parts = 2 * file.len() + ITEM_BYTES * count(b",;") + LINE_BYTES * count(b"\\");
+        // The library keeps all numbers of one position, however many it has.
+        let words = file.split(|byte| !byte.is_ascii_alphanumeric() && !b"+/".contains(byte));
+        let parts = parts + 16 * words.map(<[u8]>::len).max().unwrap_or(0);
         Ok((parts + NODE_BYTES * nodes(file)).saturating_add(shape.root_bytes()))
     }
 
