@@ -251,7 +251,7 @@ mod long {
 
         restart(&mut fleet, 1, &mut batches, upgrade).await;
         let version = answered(put).await;
-        assert_versions(&fleet.nodes[0], [RELEASE; 3], "0.1.3");
+        assert_versions(&fleet.nodes[0], [RELEASE; 3], "0.1.4");
         for node in &fleet.nodes {
             let stored = node
                 .client()
@@ -279,7 +279,7 @@ mod long {
         assert_contains(&node.log(), "needs Watershed 0.1.2 or later");
         node.set("data_dir", &empty);
         node.start();
-        node.logged("runs release 0.1.0, but the cluster's minimum version is 0.1.3")
+        node.logged("runs release 0.1.0, but the cluster's minimum version is 0.1.4")
             .await;
     }
 

@@ -12,6 +12,7 @@
 //! | 3 | 0.1.2 | the pointers of the lake's tables, retention without a lake |
 //! | 4 | 0.1.2 | the series and ids of metric points |
 //! | 5 | 0.1.3 | generations of the routing, more shards, balanced placement, sleeping groups, ids of actions within their target, deletion of traces, policies, usage, deletion by a search |
+//! | 6 | 0.1.4 | deletions as jobs, the operator's policy of a tenant, meters with identities |
 
 use std::io;
 
@@ -20,7 +21,7 @@ use watershed_schema::proto::MinimumVersion;
 /// This release.
 pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// The revision of this release.
-pub const CONTROL_REVISION: u32 = 5;
+pub const CONTROL_REVISION: u32 = 6;
 /// The minimum that objects need.
 pub const OBJECTS_REVISION: u32 = 2;
 /// The minimum that numbered event ids need: older replicas give them another identity.
@@ -48,7 +49,8 @@ pub fn minimum_for(revision: u32) -> Option<MinimumVersion> {
     let (revision, version) = match revision {
         ..SERIES_REVISION => return None,
         SERIES_REVISION => (revision, "0.1.2"),
-        CONTROL_REVISION.. => (CONTROL_REVISION, "0.1.3"),
+        POLICIES_REVISION => (revision, "0.1.3"),
+        CONTROL_REVISION.. => (CONTROL_REVISION, "0.1.4"),
     };
     let version = version.to_owned();
     Some(MinimumVersion { revision, version })
