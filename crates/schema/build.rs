@@ -17,7 +17,7 @@ const REQUESTS: [&str; 13] = [
     "UsageRequest",
 ];
 /// Messages that are written as JSON.
-const ANSWERS: [&str; 38] = [
+const ANSWERS: &[&str] = &[
     "Progress",
     "TrackResponse",
     "TrackPoint",
@@ -49,6 +49,9 @@ const ANSWERS: [&str; 38] = [
     "ListKeysResponse",
     "ReplayDeadLettersResponse",
     "Replayed",
+    "Loss",
+    "LossGroup",
+    "LossExample",
     "PolicyPreview",
     "RulePreview",
     "RetentionPreview",
@@ -91,6 +94,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "subscribe",
         "backup",
         "query",
+        "loss",
         "lake",
         "analytics",
         "alerts",
@@ -129,7 +133,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         );
     }
     let optional = |attribute: &str| format!("#[cfg_attr(feature = \"schemars\", {attribute})]");
-    for message in REQUESTS.iter().chain(&ANSWERS) {
+    for message in REQUESTS.iter().chain(ANSWERS) {
         config.type_attribute(
             format!(".watershed.v1.{message}"),
             optional("derive(schemars::JsonSchema)"),

@@ -4,6 +4,7 @@ mod allocator;
 mod columns;
 mod commands;
 mod hint;
+mod loss;
 mod out;
 mod progress;
 mod render;

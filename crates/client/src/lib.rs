@@ -89,6 +89,7 @@ pub use watershed_schema::proto::{
     Largest, LargestResponse, PolicyPreview, RetentionPreview, RulePreview, StoredPolicy,
     UsageRequest, UsageResponse, UsageRow,
 };
+pub use watershed_schema::proto::{Loss, LossExample, LossGroup};
 pub use watershed_schema::{self as schema, Column};
 pub use {arrow, bytes, futures, metrics, serde_json, tonic, tracing, tracing_subscriber};
 

@@ -20,6 +20,7 @@ mod failure;
 mod hot_tier;
 mod intake;
 mod lake;
+mod loss;
 mod metrics;
 mod objects;
 mod panels;
