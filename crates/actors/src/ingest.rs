@@ -1,7 +1,7 @@
 //! Ingest actors: each decodes one request at a time, in the request's scope, and hands the batches on.
 //!
-//! They compute on threads of their own, so a slow job delays neither Raft nor health checks. Only an idle actor
-//! gets a job. Commits are not waited for here.
+//! Unless a job is known to be brief, they compute on threads of their own, so a slow job delays neither Raft nor
+//! health checks. Only an idle actor gets a job. Commits are not waited for here.
 
 mod turns;
 
@@ -47,6 +47,7 @@ pub enum IngestError {
 
 pub(crate) struct Job {
     sender: Sender,
+    is_brief: bool,
     work: Box<dyn FnOnce() + Send>,
 }
 
@@ -75,20 +76,24 @@ impl Actor for IngestActor {
         first: Job,
         (): &mut (),
     ) -> Result<(), ActorProcessingErr> {
-        let turns = Arc::clone(&self.0);
-        let working = tokio::task::spawn_blocking(move || {
-            let mut next = Some(first);
-            while let Some(Job { sender, work }) = next.take() {
-                work();
-                if let Some(turns) = &mut *turns.lock() {
-                    next = turns.finish(&sender);
-                    if next.is_none() {
-                        turns.add_idle(myself.clone());
-                    }
+        let mut next = Some(first);
+        while let Some(job) = next.take() {
+            // Waking another thread costs more than a brief job.
+            match job.is_brief {
+                true => (job.work)(),
+                false => tokio::task::spawn_blocking(job.work).await?,
+            }
+            if let Some(turns) = &mut *self.0.lock() {
+                next = turns.finish(&job.sender);
+                if next.is_none() {
+                    turns.add_idle(myself.clone());
                 }
             }
-        });
-        Ok(working.await?)
+            if next.is_some() {
+                tokio::task::yield_now().await;
+            }
+        }
+        Ok(())
     }
 }
 
@@ -128,6 +133,7 @@ impl Ingest {
         &self,
         sender: Sender,
         scope: Scope,
+        is_brief: bool,
         decode: impl FnOnce() -> (T, Vec<EventBatch>) + Send + 'static,
         permit: Permit,
     ) -> Result<Ingested<T>, IngestError> {
@@ -150,7 +156,11 @@ impl Ingest {
                 })));
             });
         });
-        self.submit(Job { sender, work });
+        self.submit(Job {
+            sender,
+            is_brief,
+            work,
+        });
         received.await.unwrap_or(Err(IngestError::Stopping))
     }
 

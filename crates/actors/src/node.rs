@@ -329,6 +329,7 @@ impl Node {
     }
 
     /// Decodes a request on an ingest actor, within the limits of `scope`, and appends what comes of it.
+    /// `is_brief` promises that `decode` takes a few milliseconds at most.
     ///
     /// # Errors
     /// [`IngestError`] when nothing was appended.
@@ -336,10 +337,14 @@ impl Node {
         &self,
         sender: Sender,
         scope: Scope,
+        is_brief: bool,
         decode: impl FnOnce() -> (T, Vec<EventBatch>) + Send + 'static,
         permit: Permit,
     ) -> Result<Ingested<T>, IngestError> {
-        self.inner.ingest.run(sender, scope, decode, permit).await
+        self.inner
+            .ingest
+            .run(sender, scope, is_brief, decode, permit)
+            .await
     }
 
     /// Whether requests of a sender are waiting for an ingest actor.

@@ -101,6 +101,10 @@ impl Policies {
         Layers::new(tenant.as_str(), own, defaults, settings).limits()
     }
 
+    pub(crate) fn has_rules(&self) -> bool {
+        (self.0.iter().flatten()).any(|one| !one.stored.policy.rules.is_empty())
+    }
+
     /// Compiles the rules, unless an earlier request has.
     pub(crate) async fn prepare(&self, engine: &Engine) -> Result<(), Refusal> {
         for one in self

@@ -198,7 +198,10 @@ impl Service {
             let (own, in_memory) = (Arc::clone(&job), maps.clone());
             let decode = move || own.run(in_memory.as_ref());
             let node = &self.parts.node;
-            let ingested = node.ingest(sender.clone(), scope, decode, permit).await;
+            let is_brief = maps.is_none() && job.is_brief();
+            let ingested = node
+                .ingest(sender.clone(), scope, is_brief, decode, permit)
+                .await;
             let Ingested {
                 output,
                 appended,

@@ -20,6 +20,7 @@ use crate::source_maps::{Maps, Wanted};
 
 pub(super) const DECODING: &str = "decoding";
 const RULES: &str = "applying the rules of the tenant's policy to";
+const BRIEF_BYTES_MAX: usize = 16 << 10;
 
 /// A tenant that is within its limits.
 pub(super) struct Writer {
@@ -56,6 +57,13 @@ pub(super) struct Job {
 }
 
 impl Job {
+    /// Whether it takes a few milliseconds at most, without source maps.
+    pub(super) fn is_brief(&self) -> bool {
+        self.body.len() <= BRIEF_BYTES_MAX
+            && self.format.is_plain()
+            && !self.writer.policies.has_rules()
+    }
+
     pub(super) fn run(&self, maps: Option<&Maps>) -> (Result<Decoded, Stopped>, Vec<EventBatch>) {
         match self.decode(maps) {
             Ok((decoded, batches)) => (Ok(decoded), batches),
