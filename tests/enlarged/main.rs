@@ -7,6 +7,8 @@
 
 mod allocator;
 mod bundles;
+#[path = "../../crates/sources/tests/sources/examples.rs"]
+mod examples;
 mod functions;
 mod growth;
 mod parts;

@@ -39,7 +39,11 @@ const LAYERS: &[Layer] = &[
     layer("promql", &[], &["promql-parser"]),
     layer("panels", &["schema", "promql"], &[]),
     layer("alerts", &["schema", "panels", "promql"], &[]),
-    layer("policy", &["schema", "work", "panels", "traces"], &[]),
+    layer(
+        "policy",
+        &["schema", "work", "panels", "traces", "sources"],
+        &[],
+    ),
     layer("sourcemaps", &["schema", "work", "grouping"], &[]),
     layer("usage", &["schema", "work"], &[]),
     layer("notify", &["panels", "alerts"], &["rustls", "tokio-rustls"]),

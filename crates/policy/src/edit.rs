@@ -1,15 +1,10 @@
 //! Applies the rules that its events match to a batch.
 
-use std::collections::HashMap;
-
-use watershed_schema::payload::to_json;
 use watershed_schema::wire::Malformed;
-use watershed_schema::{
-    BatchBuilder, BatchError, Column, EventBatch, EventWriter, Projection, Row, Value,
-};
+use watershed_schema::{BatchError, Column, EventBatch};
+use watershed_sources::removal::{Edits, Removal, Rewriter};
 use watershed_work::{ITEM_STEPS, spend};
 
-use crate::field::without;
 use crate::{Action, sampling};
 
 #[derive(Clone, Copy, Default)]
@@ -86,119 +81,39 @@ impl<'a> Fates<'a> {
                 self.batch.select(&kept)
             });
         }
-        let all = Projection::new(Column::ALL);
-        let mut builder = BatchBuilder::new(self.batch.tenant().clone(), self.batch.body().len());
-        let (mut known, mut failed) = (HashMap::new(), None);
+        let (mut removal, mut rewriter) = (Removal::new(self.batch), Rewriter::new(self.batch));
         for at in kept {
-            let (row, fate) = (self.batch.row(at), self.rows[at]);
-            spend(row.own.len());
-            let mut copy = |part, skipped, to: &mut EventWriter<'_>| {
-                failed = self
-                    .copy(part, &all, fate.removals, skipped, to)
-                    .err()
-                    .or(failed);
-            };
-            let shared = row.shared.map(|part| {
-                let place = known.entry((part.as_ptr(), fate.removals));
-                *place.or_insert_with(|| builder.shared(|to| copy(part, None, to)))
-            });
-            let data = fate
-                .sampled()
-                .and_then(|share| self.weighted(row, fate.removals, share));
-            builder.row(shared, |to| {
-                copy(row.own, data.as_ref().map(|_| Column::Data), to);
-                data.iter().for_each(|data| to.json(Column::Data, data));
-            });
+            let (row, mut edits) = (self.batch.row(at), self.edits(at, &mut removal)?);
+            if let Some(share) = self.rows[at].sampled() {
+                let data = edits.result(row, Column::Data)?.unwrap_or_default();
+                if let Some(data) = sampling::weighted(&data, share) {
+                    edits.set(Column::Data, data);
+                }
+            }
+            rewriter.add(row, &edits)?;
         }
-        failed.map_or_else(
-            || builder.finish().map(Some),
-            |malformed| Err(malformed.into()),
-        )
+        rewriter.finish().map(Some)
     }
 
-    /// The paths to remove from a column; `None` if the whole column goes.
-    fn paths(&self, removals: u128, column: Column) -> Option<Vec<&str>> {
-        let (mut paths, mut left) = (Vec::new(), removals);
+    /// The columns from which the rules remove something in the event with this index.
+    #[must_use]
+    pub fn changed_columns(&self, at: usize) -> Vec<Column> {
+        let edits = self.edits(at, &mut Removal::new(self.batch));
+        (edits.and_then(|edits| edits.columns(self.batch.row(at)))).unwrap_or_default()
+    }
+
+    fn edits(&self, at: usize, removal: &mut Removal<'a>) -> Result<Edits<'a>, Malformed> {
+        let (mut fields, mut left) = (Vec::new(), self.rows[at].removals);
+        if left == 0 {
+            return Ok(Edits::default());
+        }
         while left != 0 {
-            if let Action::Remove(fields) = self.actions[left.trailing_zeros() as usize] {
-                spend(fields.len());
-                for field in fields.iter().filter(|field| field.column == column) {
-                    paths.push(field.path.as_deref()?);
-                }
+            if let Action::Remove(own) = self.actions[left.trailing_zeros() as usize] {
+                spend(own.len());
+                fields.extend(own);
             }
             left &= left - 1;
         }
-        Some(paths)
+        removal.edits(at, &fields)
     }
-
-    fn weighted(&self, row: Row<'_>, removals: u128, share: f64) -> Option<String> {
-        let mut data = String::new();
-        if let Some(paths) = self.paths(removals, Column::Data)
-            && let Some(Value::Payload(payload)) = row.get(Column::Data).ok()?
-        {
-            to_json(payload, &mut data).ok()?;
-            data = (!paths.is_empty())
-                .then(|| without(&data, &paths))
-                .flatten()
-                .unwrap_or(data);
-        }
-        sampling::weighted(&data, share)
-    }
-
-    fn copy(
-        &self,
-        own: &[u8],
-        all: &Projection,
-        removals: u128,
-        skipped: Option<Column>,
-        to: &mut EventWriter<'_>,
-    ) -> Result<(), Malformed> {
-        let mut result = Ok(());
-        Row { shared: None, own }.visit(all, |place, value| {
-            let column = Column::ALL[place];
-            if let Some(paths) = self
-                .paths(removals, column)
-                .filter(|_| skipped != Some(column))
-            {
-                result = result.and(copy_without(column, value, &paths, to));
-            }
-        })?;
-        result
-    }
-}
-
-fn copy_without(
-    column: Column,
-    value: Value<'_>,
-    paths: &[&str],
-    to: &mut EventWriter<'_>,
-) -> Result<(), Malformed> {
-    // Without escapes, a document that has a path has its last part.
-    let may_have = |bytes: &[u8]| {
-        let has = |part: &str| {
-            spend(bytes.len());
-            memchr::memmem::find(bytes, part.as_bytes()).is_some()
-        };
-        !paths.is_empty()
-            && (has("\\")
-                || paths
-                    .iter()
-                    .filter_map(|path| path.rsplit('.').next())
-                    .any(has))
-    };
-    match value {
-        Value::Text(json) if may_have(json.as_bytes()) => {
-            to.str(column, without(json, paths).as_deref().unwrap_or(json));
-        }
-        Value::Payload(payload) if may_have(payload) => {
-            let mut json = String::new();
-            to_json(payload, &mut json)?;
-            match without(&json, paths) {
-                Some(json) => to.json(column, &json),
-                None => to.value(column, value),
-            }
-        }
-        _ => to.value(column, value),
-    }
-    Ok(())
 }

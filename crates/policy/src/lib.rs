@@ -4,7 +4,6 @@
 mod bounds;
 mod document;
 mod edit;
-mod field;
 mod rule;
 mod sampling;
 #[cfg(test)]
@@ -13,7 +12,6 @@ mod tests;
 pub use bounds::{Bounds, Layers, Settings, Stored};
 pub use document::{Kept, Limit, Limits, Policy, Retention};
 pub use edit::Fates;
-pub use field::Field;
 pub use rule::{Action, Rule};
 
 /// The kind of the stored objects.

@@ -3,12 +3,12 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_panels::{Invalid, at_most, invalid, is_default, one_or_many, one_or_many_schema};
+use watershed_sources::removal::Field;
 use watershed_traces::{SAMPLED_TYPES, literal};
-
-use crate::field::Field;
 
 const NAME_BYTES_MAX: usize = 100;
 const FIELDS_MAX: usize = 50;
+const FIELD_BYTES_MAX: usize = 200;
 const SHARE_MIN: f64 = 0.000_001;
 
 /// A condition with one of `drop`, `sample` and `remove`.
@@ -27,7 +27,7 @@ pub struct Rule {
     /// The share of traces that is kept, such as 0.1. With 1, later rules drop none of these events.
     #[serde(skip_serializing_if = "is_default")]
     pub sample: Option<f64>,
-    /// Columns, or paths such as `attributes.http.request.body`.
+    /// Columns, or paths such as `attributes.http.request.header.*`.
     #[serde(skip_serializing_if = "is_default", deserialize_with = "one_or_many")]
     #[schemars(schema_with = "one_or_many_schema")]
     pub remove: Vec<String>,
@@ -64,7 +64,10 @@ impl Rule {
                 "sample: {share} is not a share of {SHARE_MIN} to 1; 0.1 keeps one trace in ten"
             )),
             (false, None, [_, ..]) => {
-                let fields = self.remove.iter().map(|name| Field::read(name));
+                let fields = self.remove.iter().map(|name| {
+                    at_most("remove", name.len(), "bytes in a field", FIELD_BYTES_MAX)?;
+                    Field::read(name).or_else(|reason| invalid(format!("remove: {reason}")))
+                });
                 fields.collect::<Result<_, _>>().map(Action::Remove)
             }
             _ => invalid("needs exactly one of drop, sample and remove"),

@@ -1,10 +1,9 @@
 //! The decision to keep an event, and its record in the trace state.
 
 use watershed_schema::{Column, Row, sampling_threshold};
+use watershed_sources::removal::{Members, object};
 use watershed_traces::span_weight;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
-
-use crate::field::{Members, object};
 
 /// The values of a hash without its last byte.
 const ALL: f64 = (1_u64 << 56) as f64;

@@ -2,11 +2,9 @@
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};
-use serde_json::{Value, json};
 use watershed_schema::{BatchBuilder, Column, EventBatch, EventType, TenantId};
 use watershed_traces::span_weight;
 
-use crate::field::without;
 use crate::sampling::weighted;
 use crate::*;
 
@@ -161,32 +159,8 @@ fn removed_fields_leave_the_bytes_of_the_batch() {
     assert_eq!(count(3, "secret"), 3, "the last event keeps its three");
 }
 
-fn leaves(path: &str, value: &Value, all: &mut Vec<(String, Value)>) {
-    match value {
-        Value::Object(members) => members
-            .iter()
-            .for_each(|(key, value)| leaves(&format!("{path}{key}."), value, all)),
-        _ => all.push((path.to_owned(), value.clone())),
-    }
-}
-
 proptest! {
     #![proptest_config(Config { rng_seed: RngSeed::Fixed(61), failure_persistence: None, ..Config::default() })]
-
-    #[test]
-    fn exactly_the_values_below_a_path_are_removed(
-        document in any::<u8>().prop_map(|number| json!(number)).prop_recursive(3, 20, 4, |inner| {
-            prop::collection::btree_map("[ab\"](\\.[ab])?", inner, 0..4).prop_map(|map| json!(map))
-        }),
-        path in "[ab\"](\\.[ab]){0,2}",
-    ) {
-        let left = without(&document.to_string(), &[&path]).map_or(document.clone(), |json| json.parse().unwrap());
-        let (mut expected, mut found) = (Vec::new(), Vec::new());
-        leaves("", &document, &mut expected);
-        leaves("", &left, &mut found);
-        expected.retain(|(name, _)| !name.starts_with(&format!("{path}.")));
-        prop_assert_eq!(found, expected);
-    }
 
     #[test]
     fn changed_document_is_refused_or_survives_its_json(at in 0..150_usize, text in "[ -~\n]{0,4}") {

@@ -27,6 +27,7 @@ pub mod otlp;
 pub mod prometheus;
 pub mod redact;
 pub mod registry;
+pub mod removal;
 pub mod replay;
 mod report;
 mod rows;

@@ -19,6 +19,7 @@ mod words;
 use watershed_schema::{BatchError, EventBatch};
 
 use crate::Transformed;
+use crate::removal::{Edits, Field, Removal, Rewriter};
 use crate::series::Points;
 use names::Names;
 pub use rules::{InvalidRules, Pattern, Redactions, Rules, Settings};
@@ -29,6 +30,8 @@ use text::{Pass, Replacement};
 #[derive(Clone, Debug)]
 pub struct Redaction {
     names: Names,
+    /// The fields that the keys name, if sources make copies of them.
+    copied: Option<Field>,
     replacements: Vec<Replacement>,
     cards: bool,
     suspicion: Suspicion,
@@ -56,6 +59,9 @@ impl Redaction {
         let has_builtin = is_strict || rules.builtin == Some(true);
         let keys = rules::keys(rules, has_builtin);
         let mut names = Names::new(&keys)?;
+        let own = rules::keys(rules, false);
+        let own_names = Names::new(&own)?;
+        let copied = Field::of_keys(&own, |key| own_names.drops(key));
         let mut suspicion = suspicion::Builder::new(&keys)?;
         let mut replacements = Vec::new();
         for Pattern {
@@ -87,6 +93,7 @@ impl Redaction {
         replacements.extend(is_strict.then(strict::bare_values).transpose()?);
         Ok(Self {
             names,
+            copied,
             replacements,
             cards: has_builtin,
             suspicion: suspicion.finish()?,
@@ -133,8 +140,29 @@ impl Redaction {
         self.redacted(batch, &mut Points::default())
     }
 
+    /// `None` if the batch has no copy of a field that a key names.
+    fn without_copies(&self, batch: &EventBatch) -> Result<Option<EventBatch>, BatchError> {
+        let Some(field) = &self.copied else {
+            return Ok(None);
+        };
+        let (mut removal, mut rewriter) = (Removal::new(batch), None::<Rewriter<'_>>);
+        for (at, row) in batch.rows().enumerate() {
+            let edits = removal.edits(at, &[field])?;
+            if rewriter.is_none() && !edits.columns(row)?.is_empty() {
+                let rewriter = rewriter.insert(Rewriter::new(batch));
+                (batch.rows().take(at)).try_for_each(|row| rewriter.add(row, &Edits::default()))?;
+            }
+            if let Some(rewriter) = &mut rewriter {
+                rewriter.add(row, &edits)?;
+            }
+        }
+        rewriter.map(Rewriter::finish).transpose()
+    }
+
     fn redacted(&self, batch: &EventBatch, points: &mut Points) -> Result<EventBatch, BatchError> {
         let pass = Pass::new(self);
+        let without_copies = self.without_copies(batch)?;
+        let batch = without_copies.as_ref().unwrap_or(batch);
         let suspects = rows::suspects(&pass, batch)?;
         if !suspects.contains(&true) {
             return Ok(batch.clone());

@@ -8,7 +8,7 @@ use watershed_visitor::{System, url};
 use crate::normalize::{self, UrlParts};
 
 /// In the order of [`url::CAMPAIGN`].
-const CAMPAIGN: [Column; 6] = [
+pub(crate) const CAMPAIGN: [Column; 6] = [
     Column::CampaignName,
     Column::CampaignSource,
     Column::CampaignMedium,

@@ -38,6 +38,11 @@ pub(crate) fn column_of_span(name: &str) -> Option<(Column, u8)> {
         .then_some((convention.column, convention.rank))
 }
 
+/// Whether an attribute of a resource fills a column.
+pub(crate) fn is_of_resource(name: &str) -> bool {
+    of(name).is_some_and(|one| matches!(one.applies, Applies::Anywhere | Applies::Resource))
+}
+
 macro_rules! conventions {
     ($($column:ident $rank:literal $name:literal $applies:ident;)*) => {
         /// All attribute names that have a column.

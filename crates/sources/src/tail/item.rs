@@ -12,7 +12,7 @@ use super::script::Script;
 use super::span::{Kind, Span};
 use super::{SOURCE, outcome};
 use crate::Fault;
-use crate::json::{Loose as _, Members, Object};
+use crate::json::{self, Loose as _, Members, Object};
 use crate::rows::{Row, Rows};
 use crate::trace_context::TraceParent;
 
@@ -212,10 +212,15 @@ impl<'a> Item<'_, 'a> {
                     row.name("log");
                     self.script.write_service(row);
                     console::write_line(&line, row);
+                    row.data(line.rest(&["message", "level", "timestamp"]).finish());
                 } else {
                     row.name("workers.exception");
                     self.script.write(row);
                     console::write_exception(&line, row);
+                    row.data(
+                        line.rest(&["name", "message", "stack", "timestamp"])
+                            .finish(),
+                    );
                 }
                 Ok(())
             })?;
@@ -246,7 +251,8 @@ impl<'a> Item<'_, 'a> {
         span.write(&self.script, row)
     }
 
-    /// Logs, exceptions and the other members of the item and its event that are not empty.
+    /// The members of the item and its event that are not empty. A line or an exception with a row of
+    /// its own is only there, so that it goes when that row is dropped, deleted or expired.
     fn data(&self) -> Option<String> {
         let mut data = Members::default();
         for (name, value) in self
@@ -254,13 +260,30 @@ impl<'a> Item<'_, 'a> {
             .members()
             .filter(|(name, _)| !OWN.contains(name))
         {
-            if !matches!(value.get(), "[]" | "{}" | "null" | "\"\"") {
-                data.raw(name, value.get());
+            let left = match name {
+                "logs" => without_objects(value, 0),
+                "exceptions" => without_objects(value, 1),
+                _ => None,
+            };
+            let value = left.as_deref().unwrap_or(value.get());
+            if !matches!(value, "[]" | "{}" | "null" | "\"\"") {
+                data.raw(name, value);
             }
         }
         self.invocation.write_data(&mut data);
         data.finish()
     }
+}
+
+/// The JSON of a list with only the first `kept` of its objects.
+fn without_objects(list: &RawValue, kept: usize) -> Option<String> {
+    let mut objects = 0;
+    let items = json::array(list.get())?.into_iter().map(RawValue::get);
+    let left = items.filter(|item| {
+        objects += usize::from(item.starts_with('{'));
+        !item.starts_with('{') || objects <= kept
+    });
+    Some(format!("[{}]", Vec::from_iter(left).join(",")))
 }
 
 fn write_position(position: &Position, row: &mut Row<'_, '_>) {

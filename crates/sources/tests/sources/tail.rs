@@ -100,10 +100,10 @@ fn every_rule_of_an_item() {
             Some(r#"{"truncated":false}"#),
         ),
         (
-            "data: logs and exceptions as they came",
-            r#","logs":[{"message":["a",1.10]}],"exceptions":[{"name":"E"}]"#,
+            "data: the first exception, and what has no row of its own",
+            r#","logs":[{"message":["a"]},1.10],"exceptions":[{"name":"E"}]"#,
             "data",
-            Some(r#"{"logs":[{"message":["a",1.10]}],"exceptions":[{"name":"E"}]}"#),
+            Some(r#"{"logs":[1.10],"exceptions":[{"name":"E"}]}"#),
         ),
         (
             "data: null when there is none",
