@@ -18,6 +18,8 @@ const DIRECTORY_ENTRY: &[u8] = b"PK\x01\x02";
 struct Manifest {
     #[serde(default)]
     release: Option<String>,
+    #[serde(default)]
+    project: Option<String>,
     files: BTreeMap<String, File>,
 }
 
@@ -101,8 +103,11 @@ impl<B: AsRef<[u8]>> Bundle<B> {
             maps: Vec::new(),
         };
         let manifest = bundle.read_within("manifest.json", MANIFEST_BYTES_MAX)?;
-        let Manifest { release, files } =
-            serde_json::from_reader(BufReader::new(Counted(&manifest))).map_err(damaged)?;
+        let Manifest {
+            release,
+            project,
+            files,
+        } = serde_json::from_reader(BufReader::new(Counted(&manifest))).map_err(damaged)?;
         // A script names its map relative to itself.
         let with_map = files.values().filter_map(|script| {
             let folder = script
@@ -127,6 +132,7 @@ impl<B: AsRef<[u8]>> Bundle<B> {
                     .map_or(map.path().trim_end_matches(".map"), |(path, _)| *path)
                     .to_owned(),
                 release: release.clone().unwrap_or_default(),
+                project: project.clone().unwrap_or_default(),
                 debug_id: debug_id.unwrap_or_default().to_ascii_lowercase(),
                 ..Entry::default()
             };

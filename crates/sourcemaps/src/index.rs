@@ -38,6 +38,9 @@ pub struct Entry {
     pub release: String,
     /// Empty for any.
     pub service: String,
+    /// The project that one of Sentry's bundles names. It matters only for retention.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub project: String,
     /// Empty if it has none.
     pub debug_id: String,
     /// The name of its file.
@@ -58,6 +61,7 @@ impl Entry {
             ("script", &self.script),
             ("release", &self.release),
             ("service", &self.service),
+            ("project", &self.project),
             ("debug id", &self.debug_id),
         ];
         match names.iter().find(|(_, name)| name.len() > NAME_BYTES_MAX) {
@@ -67,6 +71,13 @@ impl Entry {
             ))),
             None => Ok(()),
         }
+    }
+
+    /// The names that tell applications apart. Sentry's bundles have no service, but usually a
+    /// project, or a release such as `shop@2.0`.
+    fn application(&self) -> [String; 3] {
+        let package = self.release.rsplit_once('@').map_or("", |parts| parts.0);
+        [&self.service, &self.project, package].map(str::to_owned)
     }
 }
 
@@ -139,16 +150,16 @@ impl Index {
         removed
     }
 
-    /// Removes the maps that were uploaded before a time. Each service's latest release stays, because it may still run.
+    /// Removes the maps that were uploaded before a time. Each application's latest release stays, because it may still run.
     pub fn expire(&mut self, before_ms: i64) -> usize {
         let latest = BTreeMap::from_iter(self.maps.iter().map(|entry| {
             (
-                entry.service.clone(),
+                entry.application(),
                 (entry.release.clone(), entry.uploaded_ms),
             )
         }));
         self.remove(|entry| {
-            let (release, uploaded_ms) = &latest[&entry.service];
+            let (release, uploaded_ms) = &latest[&entry.application()];
             // Without a release, the times of uploads separate one build from the next.
             let is_latest = entry.release == *release
                 && (!release.is_empty() || uploaded_ms - entry.uploaded_ms < 3_600_000);

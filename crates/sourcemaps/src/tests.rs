@@ -172,6 +172,29 @@ fn map_is_chosen_by_debug_id_or_by_release_service_and_path() {
 }
 
 #[test]
+fn latest_release_of_each_application_outlives_retention() {
+    let mut index = Index::default();
+    for (project, release) in [
+        ("", "admin@1.0"),
+        ("", "shop@1.0"),
+        ("", "shop@2.0"),
+        ("blog", "1a"),
+        ("blog", "2b"),
+        ("help", "3c"),
+    ] {
+        let entry = Entry {
+            project: project.to_owned(),
+            release: release.to_owned(),
+            ..Entry::default()
+        };
+        index.add(&[entry], None);
+    }
+    assert_eq!(index.expire(1), 2);
+    let left = Vec::from_iter(index.maps().iter().map(|entry| &entry.release));
+    assert_eq!(left, ["admin@1.0", "shop@2.0", "2b", "3c"]);
+}
+
+#[test]
 fn memory_of_a_map_is_known_before_it_is_decoded() {
     let bomb =
         json!({ "mappings": "", "sourceRoot": "r".repeat(100_000), "sources": vec![""; 100_000] });
@@ -207,7 +230,7 @@ fn memory_of_a_map_is_known_before_it_is_decoded() {
 
 fn bundle(content: &[u8]) -> Vec<u8> {
     let mut archive = zip::ZipWriter::new(Cursor::new(Vec::new()));
-    let manifest = json!({ "release": "1", "files": {
+    let manifest = json!({ "release": "1", "project": "shop", "files": {
         "a": { "type": "minified_source", "url": "~/js/app.js", "headers": { "Sourcemap": "main.map", "debug-id": "AB" } },
         "b": { "type": "source_map", "url": "~/js/main.map" },
     } });
@@ -232,8 +255,8 @@ fn bundle_names_the_script_of_each_map_and_refuses_large_ones() {
     let mut read = Bundle::open(bundle(&map(0))).unwrap();
     let (name, entry) = read.maps[0].clone();
     assert_eq!(
-        [entry.script, entry.release, entry.debug_id],
-        ["js/app.js", "1", "ab"]
+        [entry.script, entry.release, entry.project, entry.debug_id],
+        ["js/app.js", "1", "shop", "ab"]
     );
     assert_eq!(read.read(&name).unwrap(), map(0));
     let refused = Bundle::open(bundle(&vec![b' '; MAP_BYTES_MAX + 1]))
