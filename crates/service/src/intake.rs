@@ -40,6 +40,8 @@ pub struct Receipt {
     pub accepted: u64,
     /// The recognised retries.
     pub duplicates: u64,
+    /// Those that a policy has dropped.
+    pub dropped: u64,
     pub rejects: Rejects,
     pub warnings: Warnings,
     pub written: Written,
@@ -243,6 +245,7 @@ impl Service {
                 let receipt = Receipt {
                     accepted: events + dropped,
                     duplicates: appended.duplicates,
+                    dropped,
                     rejects: decoded.rejects,
                     warnings: decoded.warnings,
                     written: decoded.written,

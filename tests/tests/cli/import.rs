@@ -34,6 +34,24 @@ fn removal(message: &str) -> String {
 }
 
 #[test]
+fn import_reports_the_rows_that_a_rule_drops() {
+    let shell = Shell::new();
+    write(&shell, "orders.csv", 0..10);
+    for (search, imported, dropped) in [("event_name:Order", 0, 10), ("actor_id:u1", 5, 5)] {
+        let policy = format!("rules: [{{name: a, where: '{search}', drop: true}}]");
+        std::fs::write(shell.dir.path().join("policy.yaml"), policy).expect("a writable folder");
+        shell.ok("watershed policies apply policy.yaml --yes");
+        let summary = shell
+            .ok(&format!("watershed import orders.csv {FLAGS}"))
+            .stderr;
+        let expected = format!("imported {imported} events\n{dropped} rows were dropped by a rule");
+        assert!(summary.contains(&expected), "{summary}");
+        assert_eq!(summary.contains("to remove the import"), imported > 0);
+    }
+    assert_eq!(totals(&shell), "5,20");
+}
+
+#[test]
 fn import_adds_only_what_is_missing() {
     let mut shell = Shell::new();
     write(&shell, "orders.csv", 0..400);

@@ -109,6 +109,7 @@ fn response(receipt: &Receipt) -> proto::PublishResponse {
     proto::PublishResponse {
         accepted: receipt.accepted,
         duplicates: receipt.duplicates,
+        dropped: receipt.dropped,
         rejected: receipt.rejects.count,
         reasons: reasons
             .chain(

@@ -24,6 +24,7 @@ pub(super) struct Report {
     added: u64,
     stored: u64,
     duplicates: u64,
+    dropped: u64,
     rejected: u64,
     rejects: Option<BufWriter<std::fs::File>>,
     has_warned: bool,
@@ -88,7 +89,7 @@ impl Report {
     }
 
     fn show_progress(&self) {
-        let done = self.added + self.stored + self.duplicates + self.rejected;
+        let done = self.added + self.stored + self.duplicates + self.dropped + self.rejected;
         let bar: String = (0..BAR_CELLS)
             .map(|cell| {
                 if cell < done * BAR_CELLS / self.rows {
@@ -146,8 +147,10 @@ impl Report {
         }
         self.rejected = rejected;
         self.duplicates += response.duplicates;
-        self.added += response.accepted - response.duplicates;
-        if response.accepted > response.duplicates {
+        self.dropped += response.dropped;
+        let added = response.accepted - response.duplicates - response.dropped;
+        self.added += added;
+        if added > 0 {
             self.imports.insert(file.import.clone());
         }
         self.show_progress();
@@ -218,6 +221,10 @@ impl Report {
         });
         for (count, what) in [
             (self.stored, "were imported before"),
+            (
+                self.dropped,
+                "were dropped by a rule of the tenant's policy",
+            ),
             (
                 self.duplicates,
                 "have the id of another event, and were not stored again",
