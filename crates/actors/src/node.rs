@@ -225,6 +225,18 @@ impl Node {
         self.all_have(watershed_cluster::SERIES_REVISION)
     }
 
+    /// Whether every node, now and later, samples by the randomness in a trace state.
+    #[must_use]
+    pub fn samples_by_trace_state(&self) -> bool {
+        self.all_have(watershed_cluster::SAMPLING_REVISION)
+    }
+
+    /// Whether every node, now and later, understands the field `template` of a search.
+    #[must_use]
+    pub fn accepts_templates(&self) -> bool {
+        self.all_have(watershed_cluster::TEMPLATES_REVISION)
+    }
+
     /// Whether every node, now and later, identifies an action by its id and its target.
     #[must_use]
     pub fn accepts_targets(&self) -> bool {

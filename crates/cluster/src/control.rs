@@ -20,9 +20,10 @@ pub use objects::Objects;
 pub use outcome::{Accepted, Outcome, Refusal, decode_outcome};
 pub use plan::{Seen, Step, due_groups, next_step, places_for, spread_step};
 pub use revision::{
-    CONTROL_REVISION, EXPIRY_REVISION, NUMBERED_IDS_REVISION, OBJECTS_REVISION, POLICIES_REVISION,
-    RELEASE, ROUTING_REVISION, SELECTIONS_REVISION, SERIES_REVISION, TABLES_REVISION,
-    TARGETS_REVISION, TRACES_REVISION, check_minimum, minimum_for, release_name,
+    CONTROL_REVISION, EXPIRY_REVISION, METERS_REVISION, NUMBERED_IDS_REVISION, OBJECTS_REVISION,
+    POLICIES_REVISION, RELEASE, ROUTING_REVISION, SAMPLING_REVISION, SELECTIONS_REVISION,
+    SERIES_REVISION, TABLES_REVISION, TARGETS_REVISION, TEMPLATES_REVISION, TRACES_REVISION,
+    check_minimum, minimum_for, release_name,
 };
 pub use state::{ControlView, Node};
 pub use text::group_name;

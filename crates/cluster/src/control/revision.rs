@@ -42,6 +42,12 @@ pub const TARGETS_REVISION: u32 = 5;
 pub const TRACES_REVISION: u32 = 5;
 /// The minimum that policies and deletion by a search need: older nodes would ignore both.
 pub const POLICIES_REVISION: u32 = 5;
+/// The minimum that sampling by the sender's randomness needs: older nodes would keep other traces.
+pub const SAMPLING_REVISION: u32 = 6;
+/// The minimum that a rule with a `template:` term needs: older nodes would refuse the tenant's events.
+pub const TEMPLATES_REVISION: u32 = 6;
+/// The revision of the nodes that read meters by their ids. Older ones know a meter by its node's number.
+pub const METERS_REVISION: u32 = 6;
 
 /// The minimum of a cluster whose oldest node has this revision; `None` before release 0.1.2.
 #[must_use]
