@@ -54,7 +54,7 @@ const resourceSpans = jobs.flatMap(({ n, trace, start, isSlow, fails }) => {
     span(trace, "api", "2<1", PRODUCER, start + 5, start + 10),
     span(trace, "worker", "3<2", CONSUMER, start + 100, end, {
       status,
-      traceState: n >= 36 ? "ot=th:c" : "",
+      traceState: n >= 36 ? "ot=th:c;rv:ffffffffffffff" : "",
       attributes: attributes(fails ? thrown("OpenAIError", { "exception.stacktrace": stack("task") }) : {}),
     }),
     span(trace, "worker", "4<3", CLIENT, start + 110, end - 10, {

@@ -53,7 +53,7 @@ await server.json("/v1/traces", {
     span(1, "web", "1", SERVER, 0, 40, { status: { code: 2 } }),
     span(1, "web", "2<1", 1, 0, 30),
     // A quarter of such spans is kept.
-    span(2, "web", "1", SERVER, 0, 40, { traceState: "ot=th:c" }),
+    span(2, "web", "1", SERVER, 0, 40, { traceState: "ot=th:c;rv:ffffffffffffff" }),
     span(3, "other", "1", SERVER, 0, 900),
   ],
 });

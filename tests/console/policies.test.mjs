@@ -1,4 +1,4 @@
-/** @file Policies: rules, sampling, retention by type, the rights of tenants, previews, and deletion by a search. */
+/** @file Policies: rules, retention by type, the rights of tenants, previews, and deletion by a search. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { writeFileSync } from "node:fs";
@@ -6,7 +6,6 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { promisify } from "node:util";
 import { BINARY, startServer, temporaryFolder } from "./support/server.mjs";
-import { SERVER, span } from "./support/spans.mjs";
 
 const DAY = 86_400_000;
 const [admin_key, data_dir, folder] = [crypto.randomUUID(), temporaryFolder(), temporaryFolder()];
@@ -87,38 +86,6 @@ test("a rule can name a computed column", async () => {
     ["/healthz", "/cart"].map((http_path) => event(http_path, "trace", 0, { http_path })),
   );
   assert.deepEqual(await names("routes"), ["/cart"]);
-});
-
-test("with one trace in ten kept, traces are whole, retries agree, and rates are within the sampling error", async () => {
-  await apply("sampled", "rules: [{name: tenth, sample: 0.1}]", "--yes");
-  const TRACES = 3000;
-  const each = (make) => ({ resourceSpans: Array.from({ length: TRACES }, (_, at) => make(at + 1)) });
-  const requests = each((trace) => span(trace, "web", "1", SERVER, 0, 40));
-  // Half of these were dropped by their SDK before.
-  const calls = each((trace) => span(trace, "cart", "2<1", SERVER, 0, 20, { traceState: "ot=th:8" }));
-  for (const body of [requests, calls, requests]) await server.json("/v1/traces", body, as("sampled"));
-  await send("sampled", [event("purchase", "track", 0), event("change", "cdc", 0)]);
-  const sizes = await sql(
-    "sampled",
-    "SELECT spans, count(*) AS n FROM (SELECT count(*) AS spans FROM events WHERE event_type = 'trace' GROUP BY trace_id) GROUP BY 1",
-  );
-  assert.deepEqual(
-    sizes.map(({ spans }) => spans),
-    [2],
-  );
-  const kept = sizes[0].n;
-  assert(Math.abs(kept - TRACES / 10) < 3 * Math.sqrt(TRACES * 0.09), `${kept}`);
-  const { groups } = await server.json("/v1/services", undefined, as("sampled"));
-  assert.deepEqual(
-    groups.map(({ name, requests }) => [name, Math.round(requests)]),
-    [
-      ["cart", 20 * kept],
-      ["web", 10 * kept],
-    ],
-  );
-  assert.deepEqual(await sql("sampled", "SELECT count(*) AS n FROM events WHERE event_type <> 'trace'"), [{ n: 2 }]);
-  const [usage] = (await server.json("/v1/usage?by=tenant", undefined, as("sampled"))).rows;
-  assert.equal(usage.received_events - usage.dropped_events, 2 * kept + 2);
 });
 
 test("retention by type keeps the links and traits of the events that remain", async () => {

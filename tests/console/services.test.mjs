@@ -75,7 +75,15 @@ test("sampled spans are weighted, and percentiles are within 2%", async () => {
   const get = await stored(
     "sampled",
     spans.map(({ ms, weight }, n) =>
-      span(n + 1, "api", "1", SERVER, 0, ms, weight > 1 ? { traceState: `a=th:8,ot=rv:${n};th:f` } : FAILED),
+      span(
+        n + 1,
+        "api",
+        "1",
+        SERVER,
+        0,
+        ms,
+        weight > 1 ? { traceState: `a=th:8,ot=rv:${`${n}`.padStart(14, "f")};th:f` } : FAILED,
+      ),
     ),
   );
   const [figures] = (await get("services")).groups;

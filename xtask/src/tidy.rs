@@ -34,7 +34,7 @@ const LAYERS: &[Layer] = &[
     layer("sample", &[], &["opentelemetry-proto"]),
     layer("visitor", &[], &[]),
     layer("grouping", &[], &[]),
-    layer("traces", &[], &[]),
+    layer("traces", &["schema"], &[]),
     layer("pgtypes", &["work"], &[]),
     layer("promql", &[], &["promql-parser"]),
     layer("panels", &["schema", "promql"], &[]),

@@ -112,7 +112,7 @@ describe! {
     watershed_hot_events: gauge by shard;
     /// Input that was accepted with a warning. kind: dropped_attribute, truncated_value,
     /// clamped_timestamp, epoch_timestamp, unknown_field, base64_id, unknown_table, placeholder_id, split_span, near_quota,
-    /// unstored_item.
+    /// unstored_item, sampling_threshold.
     watershed_ingest_warnings_total: counter by signal, kind;
     /// Size of the lake's caches on disk. `kind`: data, filters.
     watershed_lake_cache_disk_bytes: gauge by kind;

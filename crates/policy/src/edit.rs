@@ -27,6 +27,7 @@ pub struct Fates<'a> {
     batch: &'a EventBatch,
     actions: Vec<&'a Action>,
     rows: Vec<Fate>,
+    follows_sender: bool,
 }
 
 impl<'a> Fates<'a> {
@@ -38,7 +39,13 @@ impl<'a> Fates<'a> {
             batch,
             actions,
             rows,
+            follows_sender: true,
         }
+    }
+
+    /// Samples as release 0.1.3 does, so that traces stay whole while some nodes run it.
+    pub fn ignore_trace_states(&mut self) {
+        self.follows_sender = false;
     }
 
     /// Adds the next rule, with the indexes of the events that match it.
@@ -52,7 +59,8 @@ impl<'a> Fates<'a> {
                 Action::Keep(share) => {
                     fate.share = Some(*share);
                     fate.is_dropped = *share == 0.0
-                        || *share < 1.0 && !sampling::is_kept(self.batch.row(at), *share);
+                        || *share < 1.0
+                            && !sampling::is_kept(self.batch.row(at), *share, self.follows_sender);
                 }
             }
         }
@@ -86,7 +94,7 @@ impl<'a> Fates<'a> {
             let (row, mut edits) = (self.batch.row(at), self.edits(at, &mut removal)?);
             if let Some(share) = self.rows[at].sampled() {
                 let data = edits.result(row, Column::Data)?.unwrap_or_default();
-                if let Some(data) = sampling::weighted(&data, share) {
+                if let Some(data) = sampling::weighted(row, &data, share) {
                     edits.set(Column::Data, data);
                 }
             }

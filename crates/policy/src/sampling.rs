@@ -1,56 +1,55 @@
-//! The decision to keep an event, and its record in the trace state.
+//! The decision to keep an event, and its record in the trace state of its `data`.
 
-use watershed_schema::{Column, Row, sampling_threshold};
+use watershed_schema::payload::to_json;
+use watershed_schema::{Column, Row, TraceState, Value};
 use watershed_sources::removal::{Members, object};
-use watershed_traces::span_weight;
-use xxhash_rust::xxh3::xxh3_64_with_seed;
+use watershed_work::spend;
 
-/// The values of a hash without its last byte.
-const ALL: f64 = (1_u64 << 56) as f64;
-/// The ring hashes trace ids too, and the kept traces must not all be on one shard.
-const SEED: u64 = 0x7361_6d70_6c65;
 const TRACE_STATE: &str = "trace_state";
 
-/// A trace that is kept at one share is kept at every higher one. Its id is hashed, so that the
-/// decision does not depend on which ids an SDK's sampler has chosen.
-pub(crate) fn is_kept(row: Row<'_>, share: f64) -> bool {
+/// Whether an event is in the share that is kept. Without `follows_sender`, the decision is that of
+/// release 0.1.3, which ignores the trace state.
+pub(crate) fn is_kept(row: Row<'_>, share: f64, follows_sender: bool) -> bool {
+    let state = follows_sender.then(|| state_of(row)).flatten();
+    TraceState(&state.unwrap_or_default()).is_kept(key(row), share)
+}
+
+/// The `data` of a kept event, with the threshold of its earlier sampling and this one together.
+pub(crate) fn weighted(row: Row<'_>, data: &str, share: f64) -> Option<String> {
+    let (Members(mut members), state) = take_state(data)?;
+    let state = serde_json::to_string(&TraceState(&state).sampled(key(row), share)).ok()?;
+    members.push((TRACE_STATE.to_owned(), &state));
+    Some(object(members))
+}
+
+/// The events with the same key are kept or dropped together.
+fn key(row: Row<'_>) -> &str {
     let text = |column| {
         row.get(column)
             .ok()??
             .as_str()
             .filter(|text| !text.is_empty())
     };
-    let key = [Column::TraceId, Column::SessionId, Column::Id]
-        .into_iter()
-        .find_map(text);
-    let random = xxh3_64_with_seed(key.unwrap_or_default().as_bytes(), SEED) >> 8;
-    (random as f64) < share * ALL
+    let columns = [Column::TraceId, Column::SessionId, Column::Id];
+    columns.into_iter().find_map(text).unwrap_or_default()
 }
 
-/// An event's `data` with the threshold of its earlier sampling and this one together.
-pub(crate) fn weighted(data: &str, share: f64) -> Option<String> {
+fn state_of(row: Row<'_>) -> Option<String> {
+    let Value::Payload(payload) = row.get(Column::Data).ok()?? else {
+        return None;
+    };
+    spend(payload.len());
+    memchr::memmem::find(payload, TRACE_STATE.as_bytes())?;
+    let mut data = String::new();
+    to_json(payload, &mut data).ok()?;
+    Some(take_state(&data)?.1)
+}
+
+/// The other members of `data`, and the trace state.
+fn take_state(data: &str) -> Option<(Members<'_>, String)> {
     let Members(mut members) =
         serde_json::from_str(if data.is_empty() { "{}" } else { data }).ok()?;
     let state = members.extract_if(.., |(key, _)| key == TRACE_STATE).last();
-    let state = state.and_then(|(_, json)| serde_json::from_str::<String>(json).ok());
-    let entries = state
-        .iter()
-        .flat_map(|state| state.split(','))
-        .map(str::trim);
-    let (ours, others): (Vec<_>, Vec<_>) = entries
-        .filter(|entry| !entry.is_empty())
-        .partition(|entry| entry.starts_with("ot="));
-    let threshold = sampling_threshold(share / span_weight(data));
-    let parts = ours
-        .iter()
-        .flat_map(|entry| entry["ot=".len()..].split(';'));
-    let entry = parts
-        .filter(|part| !part.starts_with("th:"))
-        .fold(threshold, |entry, part| entry + ";" + part);
-    let state = others
-        .into_iter()
-        .fold(entry, |state, other| state + "," + other);
-    let state = serde_json::to_string(&state).ok()?;
-    members.push((TRACE_STATE.to_owned(), &state));
-    Some(object(members))
+    let state = state.and_then(|(_, json)| serde_json::from_str(json).ok());
+    Some((Members(members), state.unwrap_or_default()))
 }

@@ -3,9 +3,7 @@
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};
 use watershed_schema::{BatchBuilder, Column, EventBatch, EventType, TenantId};
-use watershed_traces::span_weight;
 
-use crate::sampling::weighted;
 use crate::*;
 
 fn policy(text: &str) -> Policy {
@@ -93,13 +91,6 @@ fn tenant_lowers_its_bounds_and_cannot_raise_them() {
             [0, 0, 100, 1024]
         );
     }
-}
-
-#[test]
-fn weight_includes_the_sampling_of_the_sender() {
-    let data = weighted(r#"{"kind":2,"trace_state":"a=b, ot=rv:1;th:c"}"#, 0.5).unwrap();
-    assert_eq!(data, r#"{"kind":2,"trace_state":"ot=th:e;rv:1,a=b"}"#);
-    assert!((span_weight(&weighted("", 0.1).unwrap()) - 10.0).abs() < 1e-9);
 }
 
 fn spans(traces: u32) -> EventBatch {

@@ -39,7 +39,7 @@ pub use log::{EntryKind, LogRecord};
 pub use placeholders::Placeholders;
 pub use positions::Positions;
 pub use row::{ColumnSet, Projection, Row, Value, Walk};
-pub use sampling::sampling_threshold;
+pub use sampling::TraceState;
 pub use selection::Selection;
 pub use writer::{EventWriter, KeyValueWriter};
 

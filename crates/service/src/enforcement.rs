@@ -129,6 +129,7 @@ impl Policies {
         &self,
         batch: EventBatch,
         day: Day,
+        reads_trace_states: bool,
         tally: &mut Tally,
     ) -> Result<Option<EventBatch>, Refusal> {
         let rules = || {
@@ -148,6 +149,9 @@ impl Policies {
             return Ok(Some(batch));
         }
         let mut fates = Fates::new(&batch);
+        if !reads_trace_states {
+            fates.ignore_trace_states();
+        }
         for ((_, action), rows) in rules().zip(&matches) {
             fates.add(action, rows.set_indices());
         }

@@ -131,6 +131,7 @@ impl Service {
         Ok(Writer {
             tenant,
             policies,
+            reads_trace_states: node.samples_by_trace_state(),
             rates,
             quota_warning,
         })

@@ -91,6 +91,8 @@ pub enum Warning {
     NearQuota,
     /// An item of one of Sentry's envelopes is of a kind that is not stored.
     UnstoredItem,
+    /// A span's sampling threshold was above its randomness, and was removed.
+    SamplingThreshold,
 }
 
 impl Warning {
@@ -109,6 +111,7 @@ impl Warning {
             Self::SplitSpan => "split_span",
             Self::NearQuota => "near_quota",
             Self::UnstoredItem => "unstored_item",
+            Self::SamplingThreshold => "sampling_threshold",
         }
     }
 
@@ -132,6 +135,9 @@ impl Warning {
             }
             Self::NearQuota => "daily quota is nearly used, after which events are refused",
             Self::UnstoredItem => "items are of kinds that are not stored",
+            Self::SamplingThreshold => {
+                "sampling thresholds above the span's randomness (rv, or else the trace id) were removed from trace_state"
+            }
             Self::SplitSpan => {
                 "streamed tail events were stored without a span, send the start and the end of a span in one request of at most 65536 spans"
             }

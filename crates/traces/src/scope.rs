@@ -3,6 +3,7 @@
 use chrono::{DateTime, SecondsFormat};
 use serde::Deserialize;
 use serde_json::Value;
+use watershed_schema::TraceState;
 
 use crate::Error;
 
@@ -127,24 +128,15 @@ pub fn span_kind(data: &str) -> u8 {
 /// The event types that can be sampled. Others are needed whole, or have no figures that could be weighted.
 pub const SAMPLED_TYPES: [&str; 4] = ["trace", "log", "tail", "snippet"];
 
-/// The number of spans that the one with this `data` represents. The threshold in OpenTelemetry's
-/// entry of the trace state is the share that was dropped, as the hexadecimal digits after the point.
+/// The number of spans that the one with this `data` represents. The threshold is not compared
+/// with the randomness here: ingest does that, and the rows that release 0.1.3 sampled would fail.
 #[must_use]
 pub fn span_weight(data: &str) -> f64 {
     if !data.contains("th:") {
         return 1.0;
     }
     let Data { trace_state, .. } = serde_json::from_str(data).unwrap_or_default();
-    let mut entries = trace_state.as_str().unwrap_or_default().split(',');
-    let own = entries.find_map(|entry| entry.trim().strip_prefix("ot="));
-    let threshold = own.and_then(|own| own.split(';').find_map(|part| part.strip_prefix("th:")));
-    let weight = threshold
-        .filter(|digits| digits.len() <= 14)
-        .and_then(|digits| {
-            let all = 1_u64 << (4 * digits.len());
-            Some(all as f64 / (all - u64::from_str_radix(digits, 16).ok()?) as f64)
-        });
-    weight.unwrap_or(1.0)
+    TraceState(trace_state.as_str().unwrap_or_default()).weight()
 }
 
 #[cfg(test)]

@@ -26,6 +26,8 @@ const BRIEF_BYTES_MAX: usize = 16 << 10;
 pub(super) struct Writer {
     pub(super) tenant: TenantId,
     pub(super) policies: Policies,
+    /// Whether sampling follows the randomness of the sender.
+    pub(super) reads_trace_states: bool,
     pub(super) rates: Rates,
     pub(super) quota_warning: Option<String>,
 }
@@ -106,7 +108,7 @@ impl Job {
         let apply = |batch| {
             self.writer
                 .policies
-                .apply(batch, today, &mut received)
+                .apply(batch, today, self.writer.reads_trace_states, &mut received)
                 .transpose()
         };
         let kept = request::step(|| batches.into_iter().filter_map(apply).collect())

@@ -3,8 +3,10 @@
 //! The event id is a hash of trace id, span id, start time and kind, because client and server
 //! share one span id in B3 propagation.
 
+use std::borrow::Cow;
+
 use watershed_schema::wire::{Fields, Raw};
-use watershed_schema::{Column, EventWriter, GeneratedId, KeyValueWriter};
+use watershed_schema::{Column, EventWriter, GeneratedId, KeyValueWriter, TraceState};
 
 use super::attributes::{Attributes, as_text, copy, count};
 use super::columns::{Columns, Owner};
@@ -13,13 +15,13 @@ use super::work::Work;
 use super::{descriptor, truncate, walk};
 use crate::ids::Hex;
 use crate::system::EventTime;
-use crate::{Fault, InvalidRequest, time_unit};
+use crate::{Fault, InvalidRequest, Warning, time_unit};
 
 #[derive(Default)]
 struct Span<'a> {
     trace_id: &'a [u8],
     span_id: &'a [u8],
-    trace_state: &'a str,
+    trace_state: Cow<'a, str>,
     parent_id: &'a [u8],
     name: &'a str,
     kind: u64,
@@ -87,6 +89,7 @@ pub(super) fn span(
     }
     work.dropped_attributes(span.all_dropped());
     work.unknown_field("Span", span.unknown);
+    span.check_threshold(work, index);
     let (time, id, columns) = (
         work.time(index, span.start_ns),
         span.id(work, index),
@@ -124,7 +127,7 @@ impl<'a> Span<'a> {
         match (field, raw) {
             (1, Raw::Bytes(bytes)) => self.trace_id = id_bytes("trace_id", bytes, 16)?,
             (2, Raw::Bytes(bytes)) => self.span_id = id_bytes("span_id", bytes, 8)?,
-            (3, Raw::Bytes(bytes)) => self.trace_state = walk::text("trace_state", bytes)?,
+            (3, Raw::Bytes(bytes)) => self.trace_state = walk::text("trace_state", bytes)?.into(),
             (4, Raw::Bytes(bytes)) => self.parent_id = id_bytes("parent_span_id", bytes, 8)?,
             (5, Raw::Bytes(bytes)) => self.name = walk::text("name", bytes)?,
             (6, Raw::Varint(number)) => self.kind = number,
@@ -154,6 +157,16 @@ impl<'a> Span<'a> {
             _ => self.unknown = Some(field),
         }
         Ok(())
+    }
+
+    /// A service passes on the trace state of its caller, whose threshold would become the weight.
+    fn check_threshold(&mut self, work: &mut Work<'_>, index: u64) {
+        let state = TraceState(&self.trace_state);
+        if !state.0.is_empty() && !state.is_consistent(Hex::of(self.trace_id).as_str()) {
+            self.trace_state = state.without_threshold().into();
+            let example = || format!("record {index}");
+            work.warnings.add(Warning::SamplingThreshold, 1, example);
+        }
     }
 
     /// Attributes above the limit, of the span and of its events and links.
@@ -288,7 +301,7 @@ impl<'a> Span<'a> {
         list.int("kind", self.kind.cast_signed());
         count(list, "flags", self.flags.into());
         if !self.trace_state.is_empty() {
-            list.str("trace_state", self.trace_state);
+            list.str("trace_state", &self.trace_state);
         }
         if let Some(status) = self
             .status

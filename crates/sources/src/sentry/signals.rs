@@ -215,7 +215,7 @@ pub(super) fn add_span(
         data.raw("kind", &kind.to_string());
         let state = envelope
             .sample_rate
-            .map(watershed_schema::sampling_threshold);
+            .map(|rate| watershed_schema::TraceState::of_share(&trace, rate));
         data.maybe("trace_state", state.as_deref().map(quoted));
         row.data(data.finish());
         Ok(())

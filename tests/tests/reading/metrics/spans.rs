@@ -13,7 +13,7 @@ fn call(number: i64) -> [Value; 2] {
             "traceId": format!("{number:032x}"), "spanId": format!("{kind:016x}"), "name": "add", "kind": kind,
             "parentSpanId": if kind == 2 { format!("{:016x}", 3) } else { String::new() },
             "startTimeUnixNano": start, "endTimeUnixNano": format!("{}{ms:03}000000", &start[..10]),
-            "status": { "code": 2 * i64::from(is_failed) }, "traceState": if is_failed { "ot=th:c" } else { "" },
+            "status": { "code": 2 * i64::from(is_failed) }, "traceState": if is_failed { "ot=th:c;rv:ffffffffffffff" } else { "" },
         });
         json!({ "resource": { "attributes": attributes(&[("service.name", service)]) }, "scopeSpans": [{ "spans": [span] }] })
     };
