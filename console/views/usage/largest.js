@@ -16,10 +16,11 @@ const ROWS_SHOWN = 8;
 export async function largest(signal) {
   const found = await json("usage/largest", { signal });
   return Object.entries(TITLES).map(([kind, title]) => {
-    const rule = (/** @type {Row} */ { name, search }) =>
+    const rule = (/** @type {Row} */ { name, search, is_partial, is_removable }) =>
       kind === "attributes"
-        ? linkButton("Remove…", link("usage", { tab: "policy", name, remove: name }))
-        : linkButton("Drop…", link("usage", { tab: "policy", name, drop: search }));
+        ? is_removable && linkButton("Remove…", link("usage", { tab: "policy", name, remove: name }))
+        : search &&
+          linkButton(is_partial ? "Drop a part…" : "Drop…", link("usage", { tab: "policy", name, drop: search }));
     const name = (/** @type {Row} */ row) =>
       h("a", { class: "mono", href: link("explore", { q: row.search, last: "1d" }) }, row.name || "(empty)");
     /** @type {import("../../ui/table.js").Column<Row>[]} */

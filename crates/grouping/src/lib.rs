@@ -5,6 +5,7 @@
 //! values never change.
 
 mod fingerprint;
+mod json_line;
 mod message;
 mod patterns;
 mod stack;

@@ -1,5 +1,7 @@
 //! Masks the parts of a message that look like values.
 
+use crate::json_line::message_in;
+
 /// Replaces a value.
 pub(crate) const MASK: &str = "<*>";
 /// The rest of a longer message is ignored.
@@ -26,9 +28,13 @@ const CLASSES: [u8; 256] = {
 };
 
 /// Appends the template of a message's first line: its words between single spaces, without colour
-/// codes, and with `<*>` for each run of values.
-pub fn write_template(message: &str, out: &mut String) {
-    let message = message.trim_start();
+/// codes, and with `<*>` for each run of values. That of a line in JSON is the template of its message.
+///
+/// Files store the results, and rules name them. A change needs a new version of the derived column.
+pub fn write_template(line: &str, out: &mut String) {
+    let line = line.trim_start();
+    let inner = message_in(line);
+    let message = inner.as_deref().map_or(line, str::trim_start);
     let message = &message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)];
     let (bytes, start) = (message.as_bytes(), out.len());
     let (mut at, mut has_space) = (0, false);

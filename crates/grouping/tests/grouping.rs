@@ -25,6 +25,26 @@ fn template_masks_values() {
     }
 }
 
+/// Stored files have these results. If one changes, raise the version of the derived column.
+#[test]
+fn template_of_json_is_that_of_its_message() {
+    let long = format!(r#"{{"a":"{}","msg":"cache hit 5"}}"#, "x".repeat(2_000));
+    for line in [
+        &long,
+        r#" {"level":30,"event":"other","msg":"cache\thit 7\nmore"}"#,
+        r#"{"msg":"","Message":"cache hit 7"}"#,
+        r#"{"event":{"id":1},"log":"{\"fields\":{\"message\":\"cache hit 7\"}}\n"}"#,
+    ] {
+        assert_eq!(template(line), "cache hit <*>", "{line}");
+    }
+    for (line, expected) in [
+        (r#"{"msg":5,"a":"b"}"#, r#"{"msg":<*>,"a":"b"}"#),
+        (r#"{"msg":"cut"#, r#"{"msg":"cut"#),
+    ] {
+        assert_eq!(template(line), expected);
+    }
+}
+
 #[test]
 fn patterns_merge_names_but_not_opposites() {
     let names = ["ann", "bob", "cy", "di"].map(|name| format!("user {name} signed in"));

@@ -48,7 +48,7 @@ impl Derivation {
             Self::Path(path) => format!("{of}:path:1:{path}"),
             Self::SpanKind => format!("{of}:span_kind:1"),
             Self::SpanWeight => format!("{of}:span_weight:1"),
-            Self::LogTemplate => format!("{of}:log_template:1"),
+            Self::LogTemplate => format!("{of}:log_template:2"),
         }
     }
 }

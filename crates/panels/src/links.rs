@@ -13,7 +13,9 @@ fn quoted(text: &str) -> String {
     if !text.is_empty() && text.chars().all(is_plain) && !["AND", "OR", "NOT"].contains(&text) {
         return text.to_owned();
     }
-    format!("\"{}\"", text.replace('\\', r"\\").replace('"', "\\\""))
+    let escaped = text.replace('\\', r"\\").replace('"', "\\\"");
+    // An input of the console would lose a line break.
+    format!("\"{}\"", escaped.replace('\n', r"\n").replace('\r', r"\r"))
 }
 
 /// The term of a search for exactly this value of a field, or for its absence.

@@ -15,6 +15,7 @@ use watershed_schema::Kind;
 
 use crate::QueryError;
 use field::Field;
+pub use field::TEMPLATE_FIELD;
 use parse::{Node, Text};
 
 /// The name of the SQL function.
@@ -156,7 +157,7 @@ pub fn search_field(name: &str) -> Result<String, QueryError> {
             field.column,
             watershed_traces::literal(path)
         ),
-        (None, Kind::Text | Kind::Int | Kind::Int32) => format!("\"{}\"", field.column),
+        (None, Kind::Text | Kind::Int | Kind::Int32) => field.sql(),
         (None, _) => format!("CAST(\"{}\" AS TEXT)", field.column),
     };
     Ok(match field.of_resource() {

@@ -8,6 +8,7 @@ use serde_json::value::RawValue;
 use watershed_query::QueryError;
 use watershed_schema::proto::{Largest, LargestResponse};
 
+use crate::exact::Exact;
 use crate::selection::between;
 use crate::{Reader, Selection};
 
@@ -17,9 +18,12 @@ const LISTED_MAX: usize = 20;
 const SAMPLED: u64 = 2_000;
 const NAMES_MAX: usize = 10_000;
 const NAME_BYTES_MAX: usize = 128;
+/// A longer name of a metric is cut, and no rule names it.
+const METRIC_CHARACTERS_MAX: usize = 500;
 /// Of a larger document, only the column is named.
 const DOCUMENT_BYTES_MAX: usize = 1 << 20;
 const COLUMNS: [&str; 3] = ["attributes", "properties", "context"];
+const RESOURCE: &str = "context.resource";
 
 #[derive(Deserialize)]
 struct Sum {
@@ -40,20 +44,10 @@ impl Reader {
         };
         let range = between(day.from_us, day.to_us);
         let metrics = format!(
-            "SELECT left(metric_name, 200) AS name, count(*) AS events, sum(coalesce(octet_length(attributes), 0) \
+            "SELECT left(coalesce(metric_name, ''), {METRIC_CHARACTERS_MAX}) AS name, count(*) AS events, sum(coalesce(octet_length(attributes), 0) \
              + coalesce(octet_length(metric_buckets), 0) + 16) AS bytes FROM events \
              WHERE {range} AND event_type = 'metric' GROUP BY 1 ORDER BY 3 DESC, 1 LIMIT {LISTED_MAX}"
         );
-        let metric = |Sum {
-                          name,
-                          events,
-                          bytes,
-                      }| Largest {
-            search: watershed_panels::term("metric_name", Some(&name)),
-            name,
-            events,
-            bytes,
-        };
         Ok(LargestResponse {
             attributes: first(self.attribute_sizes(&range).await?),
             patterns: first(self.log_patterns(&day).await?.sizes()),
@@ -97,16 +91,47 @@ impl Reader {
                 .try_into()
                 .unwrap_or(u64::MAX)
         };
-        let largest = |(name, [events, bytes]): (String, [u64; 2])| Largest {
-            search: watershed_panels::term(&name, None)
+        let largest = |(name, [events, bytes]): (&String, &[u64; 2])| Largest {
+            search: watershed_panels::term(name, None)
                 .trim_start_matches('-')
                 .to_owned(),
-            name,
-            events: scaled(events),
-            bytes: scaled(bytes),
+            name: name.clone(),
+            events: scaled(*events),
+            bytes: scaled(*bytes),
+            is_removable: is_removable(name, &sizes),
+            is_partial: false,
         };
-        Ok(sizes.into_iter().map(largest).collect())
+        Ok(sizes.iter().map(largest).collect())
     }
+}
+
+fn metric(sum: Sum) -> Largest {
+    let mut exact = Exact::default();
+    exact.one_of("event_type", ["metric"], 1);
+    let is_whole = sum.name.chars().count() < METRIC_CHARACTERS_MAX;
+    exact.one_of("metric_name", is_whole.then_some(sum.name.as_str()), 1);
+    let (search, is_partial) = exact.finish();
+    Largest {
+        name: sum.name,
+        events: sum.events,
+        bytes: sum.bytes,
+        search,
+        is_partial,
+        is_removable: false,
+    }
+}
+
+/// Whether `remove` with this name takes this attribute alone.
+fn is_removable(name: &str, sizes: &BTreeMap<String, [u64; 2]>) -> bool {
+    // These stand for keys that are too long, and for documents that were not examined.
+    let is_parent = COLUMNS.contains(&name) || name == RESOURCE;
+    // A rule has wildcards, and the console's editor splits at commas and trims.
+    let is_literal = !name.contains(['*', ',', '\n', '\r']) && name.trim_end() == name;
+    // A path also removes the keys that continue it, as `peer` does `peer.service`.
+    let below = format!("{name}.");
+    let next = sizes.range(below.clone()..).next();
+    let is_start = next.is_some_and(|(other, _)| other.starts_with(&below));
+    !is_parent && is_literal && !name.ends_with('.') && !is_start
 }
 
 fn add_members(parent: &str, json: &str, sizes: &mut BTreeMap<String, [u64; 2]>) {
@@ -117,7 +142,7 @@ fn add_members(parent: &str, json: &str, sizes: &mut BTreeMap<String, [u64; 2]>)
     };
     for (key, value) in members {
         match format!("{parent}.{key}") {
-            name if name == "context.resource" => add_members(&name, value.get(), sizes),
+            name if name == RESOURCE => add_members(&name, value.get(), sizes),
             name if name.len() > NAME_BYTES_MAX => {
                 add(parent.to_owned(), key.len() + value.get().len(), sizes);
             }

@@ -10,6 +10,7 @@
 
 mod analytics;
 pub mod errors;
+mod exact;
 mod largest;
 pub mod measures;
 pub mod outliers;

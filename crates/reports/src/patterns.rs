@@ -11,12 +11,18 @@ use watershed_schema::proto::Largest;
 use watershed_sources::LEVELS;
 
 use crate::Reader;
+use crate::exact::Exact;
 use crate::selection::{Axis, MICROS, Selection, list, time, trend};
 
 /// The templates that are merged; rarer ones are left out.
 const TEMPLATES_MAX: usize = 5_000;
 const PATTERNS_MAX: usize = 1_000;
 const SERVICES_MAX: usize = 20;
+const LEVELS_MAX: usize = 8;
+/// With the services and the levels, they stay below the 100 terms of a search.
+const RULE_TEMPLATES_MAX: usize = 60;
+/// Longer names of services and levels are cut, and no rule names them.
+const NAME_CHARACTERS_MAX: usize = 512;
 const SEARCH_WORDS_MAX: usize = 16;
 
 /// The most frequent patterns of a selection.
@@ -56,6 +62,9 @@ struct LogPattern {
     /// The time of the example.
     #[serde(skip)]
     last_us: i64,
+    /// The search for a rule that drops it, and whether that leaves some of its lines.
+    #[serde(skip)]
+    rule: (String, bool),
 }
 
 /// A template in the range and in the one before it.
@@ -64,7 +73,7 @@ struct Row {
     template: String,
     count: u64,
     previous_count: u64,
-    /// Null for those of the previous range.
+    /// Null for those of the previous range, and empty for lines without one.
     levels: Vec<Option<String>>,
     services: Vec<Option<String>>,
     last_us: i64,
@@ -84,7 +93,9 @@ impl LogPatterns {
             name: pattern.template,
             events: pattern.count,
             bytes: pattern.count * pattern.example.len() as u64,
-            search: format!("is_log:true {}", pattern.search),
+            search: pattern.rule.0,
+            is_partial: pattern.rule.1,
+            ..Largest::default()
         };
         self.patterns.into_iter().map(size).collect()
     }
@@ -135,6 +146,10 @@ impl Reader {
         for pattern in patterns {
             // The template stays if the line has just been deleted, or is one of too many at its time.
             if let Some(example) = found.remove(&pattern.example) {
+                // JSON may have escapes in place of other letters.
+                if example.trim_start().starts_with('{') {
+                    pattern.search = search(&pattern.template, |one| one.is_ascii_alphanumeric());
+                }
                 pattern.example = example;
             }
         }
@@ -145,12 +160,20 @@ impl Reader {
 fn statement(selection: &Selection) -> String {
     let condition = selection.condition(2 * selection.from_us - selection.to_us);
     let bucket = selection.bucket(MICROS);
+    // One more than a rule takes shows that there are more.
+    let names = |column: &str, count_max: usize| {
+        format!(
+            "array_slice(array_sort(array_agg(DISTINCT CASE WHEN bucket >= 0
+               THEN left(coalesce({column}, ''), {NAME_CHARACTERS_MAX}) END), 'ASC', 'NULLS LAST'), 1, {})",
+            count_max + 1
+        )
+    };
+    let levels = names("lower(log_level)", LEVELS_MAX);
+    let services = names("service_name", SERVICES_MAX);
     format!(
         "SELECT template, sum(CASE WHEN bucket < 0 THEN 0 ELSE n END) AS count,
            sum(CASE WHEN bucket < 0 THEN n ELSE 0 END) AS previous_count,
-           array_slice(array_agg(DISTINCT CASE WHEN bucket >= 0 THEN left(log_level, 100) END), 1, 20) AS levels,
-           array_slice(array_sort(array_agg(DISTINCT CASE WHEN bucket >= 0 THEN left(service_name, 512) END),
-             'ASC', 'NULLS LAST'), 1, {SERVICES_MAX}) AS services,
+           {levels} AS levels, {services} AS services,
            max(last_us) AS last_us, {} AS trend
          FROM (
            SELECT log_template(log_message) AS template, service_name, log_level, {bucket} AS bucket,
@@ -168,32 +191,57 @@ fn summary(pattern: Pattern, rows: &[Row]) -> Option<LogPattern> {
     let shown = members().find(|row| row.count > 0)?;
     let previous_count = members().map(|row| row.previous_count).sum();
     let services = BTreeSet::from_iter(members().flat_map(|row| &row.services).flatten());
-    let levels = Vec::from_iter(members().flat_map(|row| &row.levels).flatten());
+    let levels = BTreeSet::from_iter(members().flat_map(|row| &row.levels).flatten());
     let is_used = |names: &&[&str]| {
         let mut levels = levels.iter();
         levels.any(|level| names.iter().any(|name| name.eq_ignore_ascii_case(level)))
     };
+    let current = members().filter(|row| row.count > 0);
+    let rule = rule(&services, &levels, current.map(|row| row.template.as_str()));
+    let named = services.into_iter().filter(|name| !name.is_empty());
     let buckets = 0..members().next()?.trend.len();
     Some(LogPattern {
         count: members().map(|row| row.count).sum(),
         previous_count,
         is_new: previous_count == 0,
         level: LEVELS.into_iter().rfind(is_used).map(|names| names[0]),
-        services: services.into_iter().take(SERVICES_MAX).cloned().collect(),
+        services: named.take(SERVICES_MAX).cloned().collect(),
         trend: buckets
             .map(|at| members().map(|row| row.trend[at]).sum())
             .collect(),
         example: shown.template.clone(),
         last_us: shown.last_us,
-        search: search(&pattern.template),
+        search: search(&pattern.template, char::is_alphanumeric),
+        rule,
         variants: members().map(|row| row.template.clone()).collect(),
         template: pattern.template,
     })
 }
 
-/// A search for the messages that have the template's words in this order.
-fn search(template: &str) -> String {
-    let words = template.split(|character: char| !character.is_alphanumeric());
+/// A search for the lines that have one of the services, one of the levels and one of the templates.
+fn rule<'a>(
+    services: &BTreeSet<&String>,
+    levels: &BTreeSet<&String>,
+    templates: impl Iterator<Item = &'a str>,
+) -> (String, bool) {
+    let (mut exact, mut is_cut) = (Exact::default(), false);
+    for (field, names, count_max) in [
+        ("service", services, SERVICES_MAX),
+        ("level", levels, LEVELS_MAX),
+    ] {
+        let (whole, cut): (Vec<_>, Vec<_>) = (names.iter().map(|name| name.as_str()))
+            .partition(|name| name.chars().count() < NAME_CHARACTERS_MAX);
+        is_cut |= !cut.is_empty();
+        exact.one_of(field, whole, count_max);
+    }
+    exact.templates(templates, RULE_TEMPLATES_MAX);
+    let (search, is_partial) = exact.finish();
+    (search, is_partial || is_cut)
+}
+
+/// A search for the messages that have the template's words in this order. It is only for browsing.
+fn search(template: &str, is_letter: fn(char) -> bool) -> String {
+    let words = template.split(|character| !is_letter(character));
     let words = words.filter(|word| !word.is_empty()).take(SEARCH_WORDS_MAX);
     words.fold("message:*".to_owned(), |search, word| search + word + "*")
 }

@@ -12,10 +12,14 @@ use watershed_cluster::ControlView;
 use watershed_policy::{
     Action, DEFAULTS, Fates, KIND, Layers, Limits, NAME, Rule, Settings, Stored,
 };
-use watershed_query::{Condition, Conditions, Engine, ErrorKind, QueryError};
+use watershed_query::{
+    Condition, Conditions, Engine, ErrorKind, QueryError, SearchTerm, TEMPLATE_FIELD,
+};
 use watershed_schema::proto::Object;
 use watershed_schema::{EventBatch, TenantId};
 use watershed_usage::{Day, Tally};
+
+use crate::Service;
 
 type CompiledRules = Vec<(Condition, Action)>;
 
@@ -64,6 +68,19 @@ pub(crate) async fn compile(engine: &Engine, rules: &[Rule]) -> Result<CompiledR
         compiled.push((condition, action));
     }
     Ok(compiled)
+}
+
+impl Service {
+    /// Refuses the terms of a rule that an older node cannot compile. It would take none of the tenant's events.
+    pub(crate) fn check_templates(&self, at: usize, terms: &[SearchTerm]) -> Result<(), Refusal> {
+        let mut fields = terms.iter().flat_map(|term| &term.fields);
+        if fields.any(|field| field == TEMPLATE_FIELD) && !self.parts.node.accepts_templates() {
+            return Err(Refusal::Precondition(format!(
+                "rules[{at}]: where: {TEMPLATE_FIELD} needs release 0.1.4 on all nodes; finish the upgrade first"
+            )));
+        }
+        Ok(())
+    }
 }
 
 impl Cache {

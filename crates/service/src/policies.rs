@@ -158,6 +158,7 @@ impl Service {
             let parts = watershed_query::search_terms(&rule.search, &[].into());
             let parts =
                 parts.map_err(|error| Refusal::Invalid(format!("rules[{at}]: where: {error}")))?;
+            self.check_templates(at, &parts)?;
             terms += parts.iter().map(|part| part.fields.len()).sum::<usize>();
         }
         at_most("rules", terms, "terms in their searches", TERMS_MAX).map_err(mistake)?;

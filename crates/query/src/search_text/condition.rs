@@ -5,7 +5,7 @@ use watershed_sources::LEVELS;
 use watershed_traces::literal;
 
 use super::Mistake;
-use super::field::{Field, is_known, is_message};
+use super::field::{Field, TEMPLATE_FIELD, is_known, is_message};
 use super::parse::{Node, Term, Text};
 
 /// The columns that a term without a field searches.
@@ -48,7 +48,7 @@ pub(super) fn of(node: &Node<'_>) -> Result<String, Mistake> {
     match node {
         Node::All(nodes) if nodes.is_empty() => Ok("true".to_owned()),
         Node::All(nodes) => joined(nodes, " AND "),
-        Node::Any(nodes) => joined(nodes, " OR "),
+        Node::Any(nodes) => templates(nodes).map_or_else(|| joined(nodes, " OR "), Ok),
         Node::Not(node) => Ok(format!("({}) IS NOT TRUE", of(node)?)),
         Node::Bracket(node) => of(node),
         Node::Term(term) => {
@@ -68,6 +68,25 @@ pub(super) fn of(node: &Node<'_>) -> Result<String, Mistake> {
             Ok(any.collect::<Result<Vec<_>, _>>()?.join(" OR "))
         }
     }
+}
+
+/// One list for alternatives that are all templates, so that a rule computes that of an event once.
+fn templates(nodes: &[Node<'_>]) -> Option<String> {
+    let (mut sql, mut values) = (String::new(), Vec::new());
+    for node in nodes {
+        let Node::Term(term) = node else {
+            return None;
+        };
+        let field = Field::of(term.field?).ok()?;
+        let is_literal = term.value.is_quoted || !term.value.raw.contains('*');
+        if field.column != TEMPLATE_FIELD || !term.comparison.is_empty() || !is_literal {
+            return None;
+        }
+        check_foreign_syntax(term).ok()?;
+        sql = field.sql();
+        values.push(literal(&term.value.read()));
+    }
+    Some(format!("{sql} IN ({})", values.join(", ")))
 }
 
 /// Refuses the syntax of other tools, which would be searched as text.
@@ -145,7 +164,7 @@ fn free_text(value: Text<'_>) -> String {
 }
 
 fn of_field(field: &Field, term: &Term<'_>) -> Result<String, Mistake> {
-    let (value, column) = (term.value.read(), format!("\"{}\"", field.column));
+    let (value, column) = (term.value.read(), field.sql());
     let read = |function| match &field.path {
         Some(path) => format!("{function}({column}, {})", literal(path)),
         None => column.clone(),

@@ -8,6 +8,8 @@ use super::parse::Text;
 use crate::messages::closest;
 
 const MESSAGE: &str = "message";
+/// The field for the template of the log message, which is no column.
+pub const TEMPLATE_FIELD: &str = "template";
 const SHORT_NAMES: [(&str, &str); 13] = [
     ("route", "http_route"),
     ("level", "log_level"),
@@ -45,6 +47,14 @@ impl Field {
         find(&text).map_or_else(|| Mistake::at(name.at, unknown(&text)), Ok)
     }
 
+    /// SQL for its column.
+    pub(super) fn sql(&self) -> String {
+        match self.column {
+            TEMPLATE_FIELD => "log_template(log_message)".to_owned(),
+            column => format!("\"{column}\""),
+        }
+    }
+
     /// The second place of an attribute that a resource can have.
     pub(super) fn of_resource(&self) -> Option<Self> {
         let path = self.path.as_ref().filter(|_| self.may_be_of_resource)?;
@@ -74,7 +84,8 @@ fn columns() -> impl Iterator<Item = (&'static str, Kind)> {
     let stored = Column::ALL
         .iter()
         .map(|column| (column.name(), column.kind()));
-    stored.chain(COMPUTED.iter().map(|column| (column.name, column.kind)))
+    let computed = COMPUTED.iter().map(|column| (column.name, column.kind));
+    stored.chain(computed).chain([(TEMPLATE_FIELD, Kind::Text)])
 }
 
 fn find(name: &str) -> Option<Field> {
