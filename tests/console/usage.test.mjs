@@ -5,11 +5,10 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { click, press, startBrowser, visit } from "./support/browser.mjs";
 import { eventually, startCluster, temporaryFolder } from "./support/server.mjs";
+import { avoidMidnight } from "./support/usage.mjs";
 
 const DAY = 86_400_000;
-// Received events and quotas are counted by day in UTC.
-const untilMidnight = DAY - (Date.now() % DAY);
-if (untilMidnight < 240_000) await new Promise((done) => setTimeout(done, untilMidnight + 1000));
+await avoidMidnight();
 
 const lake = join(temporaryFolder(), "lake");
 const admin_key = crypto.randomUUID();

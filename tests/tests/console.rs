@@ -4,11 +4,16 @@ use std::path::Path;
 use std::process::Command;
 
 fn run(suite: &str) {
+    run_with(suite, &[]);
+}
+
+fn run_with(suite: &str, environment: &[(&str, &Path)]) {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("console/{suite}.test.mjs"));
     let status = Command::new("node")
         .arg("--test-reporter=spec")
         .arg(file)
         .env("CARGO_TARGET_DIR", watershed_tests::target())
+        .envs(environment.iter().copied())
         .status()
         .expect("node is installed");
     assert!(status.success(), "{suite}.test.mjs failed");
@@ -50,8 +55,18 @@ fn logic() {
 }
 
 #[test]
+fn meters() {
+    run("meters");
+}
+
+#[test]
 fn models() {
     run("models");
+}
+
+#[test]
+fn patterns() {
+    run("patterns");
 }
 
 #[test]
@@ -67,6 +82,11 @@ fn reload() {
 #[test]
 fn rows() {
     run("rows");
+}
+
+#[test]
+fn sampling() {
+    run("sampling");
 }
 
 #[test]
@@ -205,6 +225,13 @@ mod long {
     #[test]
     fn shop() {
         run("shop");
+    }
+
+    #[test]
+    fn usage_upgrade() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let released = watershed_tests::released::binary("7679caa", dir.path().join("released"));
+        run_with("usage-upgrade", &[("RELEASED_BINARY", &released)]);
     }
 
     #[test]

@@ -21,4 +21,5 @@ mod r2;
 mod reads;
 mod refusals;
 mod restart;
+mod usage;
 mod world;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use watershed_cluster::Group;
 use watershed_schema::{GroupId, NodeId, ShardId};
-use watershed_usage::Meter;
+use watershed_usage::{Meter, MeterId};
 
 use crate::rates::Rates;
 use crate::replica::Replica;
@@ -39,7 +39,7 @@ impl Local {
             budget,
             backlog,
             rates: Rates::new(),
-            meter: Meter::default(),
+            meter: Meter::new(MeterId::drawn(uuid::Uuid::now_v7().as_u64_pair().1)),
             open: RwLock::default(),
         }))
     }

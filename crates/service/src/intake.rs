@@ -167,7 +167,14 @@ impl Service {
     ) -> Result<Receipt, Refusal> {
         // Concurrent uploads have all passed the first check of the limits.
         let settings = self.settings();
-        let writer = self.writer(caller, &settings)?;
+        let mut writer = self.writer(caller, &settings)?;
+        if self
+            .quotas
+            .prepare(&self.usage_sources, &writer.tenant)
+            .await
+        {
+            writer = self.writer(caller, &settings)?;
+        }
         writer.policies.prepare(&self.parts.engine).await?;
         let since = Instant::now();
         let context = Context {
@@ -239,7 +246,7 @@ impl Service {
             )),
             None => {
                 if appended.events > 0 || appended.duplicates == 0 {
-                    self.parts.node.meter().add(&decoded.received);
+                    self.parts.node.count_received(&decoded.received);
                     metrics::counter!("watershed_events_dropped_total", "signal" => format.label())
                         .increment(dropped);
                 }

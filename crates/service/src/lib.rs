@@ -131,11 +131,9 @@ impl Service {
     /// A service over the parts of a node.
     #[must_use]
     pub fn new(mut parts: Parts, settings: Settings) -> Self {
-        usage::load_meter(parts.node.meter(), &parts.usage_folder);
-        let usage_sources = usage::Sources {
-            node: parts.node.clone(),
-            lake: parts.lake.clone(),
-        };
+        usage::load_meter(&parts.node, &parts.usage_folder);
+        let usage_sources =
+            usage::Sources::new(parts.node.clone(), parts.lake.clone(), parts.usage_interval);
         parts.engine = parts.engine.with_usage(Arc::new(usage_sources.clone()));
         let backups = Exporter::new(parts.node.clone(), parts.lake.clone(), parts.drain.clone());
         Self {

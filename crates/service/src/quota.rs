@@ -1,18 +1,29 @@
-//! Daily quotas. A node adds its own counts to those that it reads from the others every two seconds,
-//! so a tenant can exceed its quota by what it sends in that time.
+//! Daily quotas. They apply to the sum that usage shows: that of all meters, in the nodes and in the ledger.
+//!
+//! A node keeps a copy of it for the tenants with a quota that send to it. It reads the other nodes
+//! every two seconds, so a tenant can exceed its quota by what it sends in that time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::sync::OnceCell;
+use tokio::time::{sleep, timeout};
 use watershed_access::{Refusal, Spent};
 use watershed_actors::{Node, now_us};
 use watershed_policy::Limits;
-use watershed_schema::{NodeId, TenantId};
+use watershed_schema::TenantId;
 use watershed_usage::{Amount, Day};
 
+use crate::usage::Sources;
+
 const READ_INTERVAL: Duration = Duration::from_secs(2);
+/// The interval for the counts of nodes that are gone, which are in the ledger and in the copies of others.
+const FULL_READ_INTERVAL: Duration = Duration::from_secs(30);
+/// The time for which a tenant's first request waits for its counts. A lake that fails must not stop ingest.
+const FIRST_READ_MAX: Duration = Duration::from_secs(5);
 const WARNING_PERCENT: u128 = 80;
 /// Senders ask again this soon, because the quota may be raised.
 const RETRY_MAX: Duration = Duration::from_secs(60);
@@ -53,22 +64,21 @@ impl Use {
     }
 }
 
-/// The other nodes' counts of today, for the tenants with a quota that send to this node.
+/// The tenants with a quota that have sent to this node today.
 #[derive(Default)]
 pub(crate) struct Quotas(Mutex<State>);
 
 #[derive(Default)]
 struct State {
     day: Option<Day>,
-    tenants: BTreeMap<TenantId, Others>,
-    /// Those that have sent since the last reading.
-    active: BTreeSet<String>,
+    tenants: BTreeMap<TenantId, Tenant>,
+    /// Those that have sent since the last reading, and since the last full one.
+    active: [BTreeSet<String>; 2],
 }
 
 #[derive(Default)]
-struct Others {
-    /// A node that has failed keeps its last count.
-    kept: BTreeMap<NodeId, Amount>,
+struct Tenant {
+    first_read: Arc<OnceCell<()>>,
     /// The quota and the state that the log has.
     logged: Option<(u64, bool)>,
 }
@@ -90,19 +100,20 @@ impl Quotas {
         }
         let (now_us, name) = (now_us(), tenant.as_str());
         let today = Day::of(now_us);
-        let mut kept = node.meter().total(today, name).kept();
+        let kept = node.meter().total(today, name).kept();
         let state = &mut *self.0.lock();
         if state.day.replace(today) != Some(today) {
             state.tenants.clear();
         }
-        state.active.insert(name.to_owned());
-        let others = state.tenants.entry(tenant.clone()).or_default();
-        others.kept.values().for_each(|other| kept += *other);
+        for active in &mut state.active {
+            active.insert(name.to_owned());
+        }
+        let known = state.tenants.entry(tenant.clone()).or_default();
         let Some(used) = Use::of(kept, limits) else {
             return Ok(None);
         };
         let (text, is_spent) = (used.describe(name), used.used >= used.quota);
-        if others.logged.replace((used.quota, is_spent)) != Some((used.quota, is_spent)) {
+        if known.logged.replace((used.quota, is_spent)) != Some((used.quota, is_spent)) {
             tracing::warn!(is_refused = is_spent, "{text}");
         }
         if !is_spent {
@@ -123,34 +134,52 @@ impl Quotas {
         })
     }
 
-    /// Reads the other nodes' counts, until the future is dropped.
-    pub(crate) async fn follow(&self, node: &Node) -> Infallible {
-        loop {
-            tokio::time::sleep(READ_INTERVAL).await;
-            let (active, today) = (
-                Vec::from_iter(std::mem::take(&mut self.0.lock().active)),
-                Day::of(now_us()),
-            );
-            if active.is_empty() {
-                continue;
+    /// Reads the counts of a tenant that [`Self::check`] has met for the first time. Returns whether
+    /// it did, and the check must be repeated.
+    pub(crate) async fn prepare(&self, sources: &Sources, tenant: &TenantId) -> bool {
+        let unread = |known: &Tenant| {
+            (!known.first_read.initialized()).then(|| Arc::clone(&known.first_read))
+        };
+        let Some(first_read) = self.0.lock().tenants.get(tenant).and_then(unread) else {
+            return false;
+        };
+        let read = || async {
+            let names = [tenant.as_str().to_owned()];
+            let _late = timeout(FIRST_READ_MAX, sources.copy_received(&names)).await;
+        };
+        Box::pin(first_read.get_or_init(read)).await;
+        true
+    }
+
+    /// Keeps the copies current, until the future is dropped.
+    pub(crate) async fn follow(&self, sources: &Sources) -> Infallible {
+        let live = async {
+            loop {
+                let tenants = self.next_active(0, READ_INTERVAL).await;
+                let (node, today) = (&sources.node, Day::of(now_us()));
+                let (readings, _) = node.read_meters(&(today..=today), &tenants, false).await;
+                node.meter().copy(&readings);
             }
-            let mut readings = node.read_meters(&(today..=today), &active).await;
-            readings.remove(&node.me_and_committer().0);
-            let state = &mut *self.0.lock();
-            for (tenant, others) in state
-                .tenants
-                .iter_mut()
-                .filter(|_| state.day == Some(today))
-            {
-                for (node, reading) in &readings {
-                    let kept = reading
-                        .as_ref()
-                        .map(|tally| tally.total(today, tenant.as_str()).kept());
-                    others.kept.extend(
-                        kept.filter(|kept| kept.events > 0)
-                            .map(|kept| (*node, kept)),
-                    );
-                }
+        };
+        let full = async {
+            loop {
+                let tenants = self.next_active(1, FULL_READ_INTERVAL).await;
+                sources.copy_received(&tenants).await;
+            }
+        };
+        tokio::select! {
+            never = live => never,
+            never = full => never,
+        }
+    }
+
+    /// Waits for the end of an interval in which some tenants have sent, and returns them.
+    async fn next_active(&self, place: usize, interval: Duration) -> Vec<String> {
+        loop {
+            sleep(interval).await;
+            let active = std::mem::take(&mut self.0.lock().active[place]);
+            if !active.is_empty() {
+                return Vec::from_iter(active);
             }
         }
     }

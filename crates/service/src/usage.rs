@@ -3,6 +3,7 @@
 //! Stored events are counted in the lake's files, by way of its ledgers, and in the logs above its
 //! watermark, so they equal SQL's counts. Received ones come from the meters of the nodes.
 
+mod ledgers;
 mod recorder;
 mod sources;
 

@@ -4,19 +4,18 @@
 //! while the table has all of those. A record that is old, lost or overwritten therefore costs time,
 //! and never gives a wrong count.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Tally;
+use crate::{Day, Readings, Tally};
 
 /// The stored form is JSON.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Ledger {
     pub stored: Vec<Part>,
-    /// The last reading of each node's meter.
-    pub received: BTreeMap<u64, Tally>,
+    pub received: Readings,
 }
 
 /// The day's rows in some files.
@@ -28,6 +27,19 @@ pub struct Part {
 }
 
 impl Ledger {
+    /// A copy with the counts of these tenants, or of all if there are none.
+    #[must_use]
+    pub fn of(&self, tenants: &[String]) -> Self {
+        let part = |part: &Part| Part {
+            files: part.files.clone(),
+            tally: part.tally.part(&Day::ALL, tenants),
+        };
+        Self {
+            stored: self.stored.iter().map(part).collect(),
+            received: self.received.part(&Day::ALL, tenants),
+        }
+    }
+
     /// Drops the parts that have a file which is gone, and returns the files that no part has.
     pub fn keep_live(&mut self, mut live: BTreeSet<u64>) -> BTreeSet<u64> {
         self.stored.retain(|part| {
@@ -55,7 +67,7 @@ impl Ledger {
     pub fn sum(&self) -> Tally {
         let (stored, mut sum) = (self.stored.iter().map(|part| &part.tally), Tally::default());
         stored
-            .chain(self.received.values())
+            .chain(self.received.0.values())
             .for_each(|tally| sum.add_all(tally));
         sum
     }

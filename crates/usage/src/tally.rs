@@ -226,12 +226,15 @@ impl Tally {
         total
     }
 
-    /// Takes the later of two readings of one node's meter, group by group.
-    pub fn raise_to(&mut self, other: &Self) {
-        for (key, counts) in other.iter() {
-            let known = self.group(key);
-            if known.received.events < counts.received.events {
-                *known = counts;
+    /// Takes the later of two readings of one meter, group by group. The meter has limited the groups.
+    pub(crate) fn raise_to(&mut self, other: &Self) {
+        for (owner, groups) in &other.0 {
+            let known = self.0.entry(owner.clone()).or_default();
+            for (name, counts) in groups {
+                let known = known.entry(name.clone()).or_default();
+                if known.received.events < counts.received.events {
+                    *known = *counts;
+                }
             }
         }
     }
@@ -318,7 +321,8 @@ mod tests {
 
     #[test]
     fn readings_of_one_meter_count_once() {
-        let [earlier, later] = [2, 3].map(|count| received((0..count).map(|_| "a".to_owned())));
+        let [earlier, later] =
+            [1_500, 2_000].map(|count| received((0..count).map(|id: u32| id.to_string())));
         let mut merged = Tally::default();
         for reading in [&earlier, &later, &later, &earlier] {
             merged.raise_to(reading);

@@ -42,8 +42,8 @@ export async function eventually(check) {
   }
 }
 
-/** The addresses come from the output of the process itself. @param {Record<string, string | number>} settings @param {Record<string, string>} env */
-export async function startServer(settings = {}, env = {}) {
+/** The addresses come from the output of the process itself. `binary` is another program. @param {Record<string, string | number>} settings @param {Record<string, string>} env */
+export async function startServer({ binary = BINARY, ...settings } = {}, env = {}) {
   const all = {
     data_dir: temporaryFolder(),
     grpc_addr: "127.0.0.1:0",
@@ -57,7 +57,7 @@ export async function startServer(settings = {}, env = {}) {
   const flags = Object.entries(all).flatMap(([key, value]) =>
     key === "config" ? ["--config", `${value}`] : ["--set", `${key}=${value}`],
   );
-  const child = spawn(BINARY, ["serve", ...flags], { env, stdio: ["ignore", "ignore", "pipe"] });
+  const child = spawn(`${binary}`, ["serve", ...flags], { env, stdio: ["ignore", "ignore", "pipe"] });
   children.push(child);
   const exited = once(child, "exit");
   let output = "";
@@ -117,7 +117,7 @@ export async function startServer(settings = {}, env = {}) {
     },
     /** @param {...string} words */
     cli: async (...words) =>
-      (await promisify(execFile)(BINARY, [...words, "--endpoint", grpc], { env: { WATERSHED_KEY: key } })).stdout,
+      (await promisify(execFile)(`${binary}`, [...words, "--endpoint", grpc], { env: { WATERSHED_KEY: key } })).stdout,
     kill: () => end("SIGKILL"),
     stop: () => end("SIGTERM"),
   };
@@ -140,12 +140,9 @@ export async function startCluster(settings = {}) {
   const nodes = await Promise.all(
     addresses.map(async (address, index) => {
       const own = { cluster_addr: address, advertise_addr: address, zone: `zone-${"abc"[index]}` };
-      const start = (data_dir = temporaryFolder()) =>
-        startServer({ ...shared, ...own, data_dir, join: addresses.join() }).then((node) => ({
-          ...node,
-          startAgain: () => start(data_dir),
-        }));
-      return start();
+      const start = (/** @type {Record<string, string | number>} */ all) =>
+        startServer(all).then((node) => ({ ...node, startAgain: (changes = {}) => start({ ...all, ...changes }) }));
+      return start({ ...shared, ...own, data_dir: temporaryFolder(), join: addresses.join() });
     }),
   );
   await eventually(async () => {

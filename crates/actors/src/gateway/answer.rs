@@ -13,7 +13,7 @@ use watershed_schema::proto::{
     PeerPropose, PeerRefusal, PeerScan, PeerTail, PeerTransfer, PeerVoters,
 };
 use watershed_schema::{EntryKind, EventBatch, GroupId, NodeId, Seq};
-use watershed_usage::Day;
+use watershed_usage::{Day, MeterId};
 
 use super::Gateway;
 use super::refusal::{
@@ -97,9 +97,12 @@ impl Gateway {
     fn usage(&self, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {
         let request = watershed_schema::proto::PeerUsage::decode(body).map_err(invalid)?;
         let days = Day(request.from_day)..=Day(request.to_day);
-        let tally = self.local.meter().read(&days, &request.tenants);
+        let meter = self.local.meter();
+        let mut readings = meter.read(&days, &request.tenants, request.with_copies);
+        let numbered = readings.take(MeterId(self.local.me().0));
         Ok(PeerAnswer {
-            usage: serde_json::to_vec(&tally).map_err(invalid)?.into(),
+            usage: serde_json::to_vec(&numbered).map_err(invalid)?.into(),
+            meters: serde_json::to_vec(&readings).map_err(invalid)?.into(),
             ..PeerAnswer::default()
         })
     }

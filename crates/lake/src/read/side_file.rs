@@ -8,7 +8,7 @@ use futures::TryStreamExt as _;
 use object_store::{ObjectMeta, ObjectStoreExt as _};
 
 use crate::format::side_files::{is_inside_data, path};
-use crate::storage::failed;
+use crate::storage::{failed, health};
 use crate::{LakeError, Pinned};
 
 /// Far more than the limits of keys, stored objects, usage and source maps allow.
@@ -32,7 +32,7 @@ impl Pinned {
     ) -> Result<Option<(Bytes, SystemTime)>, LakeError> {
         let path = self.side_file_path(name);
         let place = self.place(&path)?;
-        let file = match place.store.get(&place.key).await {
+        let file = match health::BUCKET.watch(place.store.get(&place.key)).await {
             Err(object_store::Error::NotFound { .. }) => return Ok(None),
             file => file.map_err(|error| failed(&path, error))?,
         };
@@ -61,12 +61,8 @@ impl Pinned {
                 .trim_end_matches(ending)
                 .to_owned()
         };
-        let names = place
-            .store
-            .list(Some(&place.key))
-            .map_ok(name)
-            .try_collect()
-            .await;
+        let names = place.store.list(Some(&place.key)).map_ok(name);
+        let names = health::BUCKET.watch(names.try_collect()).await;
         Ok(names.map_err(|error| failed(folder, error))?)
     }
 

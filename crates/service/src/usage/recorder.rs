@@ -8,12 +8,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use tokio::time::sleep;
-use watershed_actors::now_us;
+use watershed_actors::{Node, now_us};
 use watershed_lake::{FilesByDay, LakeError};
 use watershed_query::request_threads;
-use watershed_usage::{Day, Meter, Tally};
+use watershed_usage::{Day, Meter, MeterId, Tally};
 
-use super::sources::{Sources, add_readings};
+use super::ledgers;
+use super::sources::Sources;
 use crate::Service;
 
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
@@ -22,30 +23,35 @@ const FULL_EVERY: u64 = 36;
 /// The days whose ledgers a full round examines even if they have no files.
 const DAYS_BACK: i64 = 400;
 
-/// Continues with the counts that the node had saved.
-pub(crate) fn load_meter(meter: &Meter, folder: &Path) {
-    let today = Day::of(now_us());
-    for day in Day::each(&(today.before(Meter::DAYS - 1)..=today)) {
-        let read = std::fs::read(folder.join(format!("{day}.json")));
+/// Takes the counts that the node had saved. The files are named `DAY.ID.json`, or `DAY.json` for
+/// the meter with the node's number.
+pub(crate) fn load_meter(node: &Node, folder: &Path) {
+    for file in std::fs::read_dir(folder).into_iter().flatten().flatten() {
+        let name = file.file_name().to_string_lossy().into_owned();
+        let id = match Vec::from_iter(name.split('.'))[..] {
+            [_, "json"] => Some(node.me_and_committer().0.0),
+            [_, id, "json"] => id.parse().ok(),
+            _ => None,
+        };
+        let Some(id) = id else { continue };
+        let read = std::fs::read(file.path());
         match read.and_then(|json| Ok(serde_json::from_slice::<Tally>(&json)?)) {
-            Ok(tally) => meter.add(&tally),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+            Ok(tally) => node.meter().load(MeterId(id), &tally),
             Err(error) => {
-                tracing::warn!(%day, %error, "cannot read this node's counts of received events");
+                tracing::warn!(file = name, %error, "cannot read this node's counts of received events");
             }
         }
     }
-    meter.take_changed(today);
 }
 
-fn save(folder: &Path, days: &[(Day, Tally)], today: Day) -> io::Result<()> {
+fn save(folder: &Path, files: &[(String, Tally)], today: Day) -> io::Result<()> {
     // The data folder itself must not be created again if it was removed.
     std::fs::create_dir(folder)
         .or_else(|error| if folder.is_dir() { Ok(()) } else { Err(error) })?;
-    for (day, tally) in days {
+    for (name, tally) in files {
         let partial = folder.join("partial");
         std::fs::write(&partial, serde_json::to_vec(tally)?)?;
-        std::fs::rename(partial, folder.join(format!("{day}.json")))?;
+        std::fs::rename(partial, folder.join(name))?;
     }
     let oldest = today.before(Meter::DAYS - 1).to_string();
     for file in std::fs::read_dir(folder)? {
@@ -68,21 +74,25 @@ impl Service {
         };
         tokio::select! {
             never = saving => never,
-            never = self.quotas.follow(&self.parts.node) => never,
+            never = self.quotas.follow(&self.usage_sources) => never,
             never = self.write_ledgers() => never,
         }
     }
 
     /// Saves this node's counts of received events.
     pub async fn save_usage(&self) {
-        let (meter, today) = (self.parts.node.meter(), Day::of(now_us()));
-        let read = |day: Day| (day, meter.read(&(day..=day), &[]));
-        let days = Vec::from_iter(meter.take_changed(today).into_iter().map(read));
-        if days.is_empty() {
+        let (node, today) = (&self.parts.node, Day::of(now_us()));
+        let numbered = MeterId(node.me_and_committer().0.0);
+        let named = |(day, id, tally): (Day, MeterId, Tally)| match id == numbered {
+            true => (format!("{day}.json"), tally),
+            false => (format!("{day}.{}.json", id.0), tally),
+        };
+        let files = Vec::from_iter(node.meter().take_changed(today).into_iter().map(named));
+        if files.is_empty() {
             return;
         }
         let folder = self.parts.usage_folder.clone();
-        let saved = tokio::task::spawn_blocking(move || save(&folder, &days, today)).await;
+        let saved = tokio::task::spawn_blocking(move || save(&folder, &files, today)).await;
         // A disk that is full or fails has warnings of its own.
         if let Ok(Err(error)) = saved {
             tracing::info!(%error, "cannot save the counts of received events");
@@ -120,15 +130,11 @@ impl Sources {
         let today = Day::of(now_us());
         let recent = today.before(1)..=today;
         let (tables, _) = self.pin(None).await?;
-        // S3 Tables lets no file be replaced, so there each request counts the files itself.
-        let Some(shared) = tables
-            .first()
-            .filter(|shared| shared.snapshot_id.is_some() && shared.keeps_ledgers())
-        else {
+        let Some(shared) = ledgers::table_of(&tables) else {
             return Ok(());
         };
         let range = if is_full { Day::ALL } else { recent.clone() };
-        let meters = self.node.read_meters(&range, &[]).await;
+        let (meters, _) = self.node.read_meters(&range, &[], true).await;
         let files = FilesByDay::list(&tables, &range).await?;
         let first = if is_full {
             today.before(DAYS_BACK)
@@ -140,7 +146,7 @@ impl Sources {
             let before = shared.read_ledger(day).await?;
             let mut ledger = before.clone();
             files.update(day, &mut ledger, None).await?;
-            add_readings(day, &mut ledger, &meters);
+            ledger.received.raise_to(&meters.part(&(day..=day), &[]));
             if !recent.contains(&day) {
                 ledger.join_parts();
             }

@@ -11,8 +11,10 @@ use watershed_actors::{Node, ReadError, ShardHandle, now_us};
 use watershed_hot::ScanRequest;
 use watershed_lake::{FilesByDay, Lake, LakeError, Pinned, Watermark};
 use watershed_query::{HotTierError, QueryError};
-use watershed_schema::{Column, NodeId, Projection, Seq, TenantId, Value};
+use watershed_schema::{Column, Projection, Seq, TenantId, Value};
 use watershed_usage::{Counts, Day, Key, Ledger, Tally};
+
+use super::ledgers::{self, Ledgers};
 
 const CONCURRENT_DAYS: usize = 16;
 /// For more days than this, the folder of the ledgers is listed first, because most may have none.
@@ -25,7 +27,8 @@ const PIN_PAUSE: Duration = Duration::from_millis(100);
 #[derive(Clone)]
 pub(crate) struct Sources {
     pub(crate) node: Node,
-    pub(crate) lake: Option<Arc<Lake>>,
+    lake: Option<Arc<Lake>>,
+    ledgers: Arc<Ledgers>,
 }
 
 impl fmt::Debug for Sources {
@@ -40,18 +43,62 @@ pub(crate) struct Reading {
     pub(crate) silent: usize,
 }
 
-/// The readings of the nodes' meters.
-pub(super) type Meters = BTreeMap<NodeId, Option<Tally>>;
-
 impl Sources {
+    /// The ledgers are written at this interval.
+    pub(crate) fn new(node: Node, lake: Option<Arc<Lake>>, interval: Duration) -> Self {
+        let ledgers = Arc::new(Ledgers::new(interval));
+        Self {
+            node,
+            lake,
+            ledgers,
+        }
+    }
+
+    /// Gives this node's meter a copy of what [`Self::read`] sums for today, as far as it can be read.
+    pub(crate) async fn copy_received(&self, tenants: &[String]) {
+        let today = Day::of(now_us());
+        let (days, meter) = (today..=today, self.node.meter());
+        let of_nodes = async { meter.copy(&self.node.read_meters(&days, tenants, true).await.0) };
+        let read = async {
+            let (tables, _) = self.pin(Some(&TenantId::default())).await?;
+            match ledgers::table_of(&tables) {
+                Some(shared) => shared.read_ledger(today).await,
+                None => Ok(Ledger::default()),
+            }
+        };
+        let of_lake = async {
+            let ledger = tokio::select! {
+                ledger = self.ledgers.get(today, read.boxed()) => ledger,
+                error = ledgers::stalled() => Err(error),
+            };
+            match ledger {
+                Ok(ledger) => meter.copy(&ledger.received.part(&days, tenants)),
+                // A lake that fails has warnings of its own.
+                Err(error) => tracing::debug!(%error, "cannot read today's usage for quotas"),
+            }
+        };
+        tokio::join!(of_nodes, of_lake);
+    }
+
     /// The usage of a tenant, or of all. For [`Day::ALL`], only its stored events are complete.
     pub(crate) async fn read(
         &self,
         days: &RangeInclusive<Day>,
         tenant: Option<&TenantId>,
     ) -> Result<Reading, QueryError> {
+        tokio::select! {
+            reading = self.sum(days, tenant).boxed() => reading,
+            error = ledgers::stalled() => Err(error.into()),
+        }
+    }
+
+    async fn sum(
+        &self,
+        days: &RangeInclusive<Day>,
+        tenant: Option<&TenantId>,
+    ) -> Result<Reading, QueryError> {
         let names = Vec::from_iter(tenant.map(|tenant| tenant.as_str().to_owned()));
-        let meters = self.node.read_meters(days, &names).await;
+        let (meters, silent) = self.node.read_meters(days, &names, true).await;
         let (tables, watermark) = self.pin(tenant).await?;
         let mut tally = Tally::default();
         for shard in self.shards_of(tenant) {
@@ -69,9 +116,7 @@ impl Sources {
                 &(*days.start()..=Day::of(now_us()).min(*days.end())),
             ));
         }
-        let shared = tables
-            .first()
-            .filter(|shared| shared.snapshot_id.is_some() && shared.keeps_ledgers());
+        let shared = ledgers::table_of(&tables);
         let listed = match shared.filter(|_| wanted.len() > UNLISTED_DAYS_MAX) {
             Some(shared) => Some(shared.side_files(LEDGERS).await?),
             None => None,
@@ -82,13 +127,15 @@ impl Sources {
             let shared = shared.filter(|_| listed.as_ref().is_none_or(is_listed));
             let read = async move {
                 let mut ledger = match shared {
-                    Some(shared) => shared.read_ledger(day).await?,
+                    Some(shared) => {
+                        (self.ledgers.get(day, shared.read_ledger(day)).await?).of(names)
+                    }
                     None => Ledger::default(),
                 };
                 files
                     .update(day, &mut ledger, tenant.map(TenantId::as_str))
                     .await?;
-                add_readings(day, &mut ledger, meters);
+                ledger.received.raise_to(&meters.part(&(day..=day), &[]));
                 Ok::<_, LakeError>(ledger.sum().part(&(day..=day), names))
             };
             read.boxed()
@@ -98,7 +145,6 @@ impl Sources {
         while let Some(of_day) = each.try_next().await? {
             tally.add_all(&of_day);
         }
-        let silent = meters.values().filter(|reading| reading.is_none()).count();
         Ok(Reading { tally, silent })
     }
 
@@ -134,15 +180,6 @@ impl Sources {
         let is_wanted =
             |shard: &&ShardHandle| own.as_ref().is_none_or(|own| own.contains(&shard.id()));
         self.node.shards().iter().filter(is_wanted).collect()
-    }
-}
-
-pub(super) fn add_readings(day: Day, ledger: &mut Ledger, meters: &Meters) {
-    for (node, reading) in meters {
-        let of_day = reading.as_ref().map(|tally| tally.part(&(day..=day), &[]));
-        if let Some(of_day) = of_day.filter(|tally| !tally.is_empty()) {
-            ledger.received.entry(node.0).or_default().raise_to(&of_day);
-        }
     }
 }
 
