@@ -247,7 +247,9 @@ impl ArchiverHandle {
         }
         // Most lakes have no retention.
         steps.retain(|step| {
-            step.job != Kind::Retention.as_str() || step.rows_removed > 0 || !step.failed.is_empty()
+            step.job != Kind::Retention.as_str()
+                || step.files_removed > 0
+                || !step.failed.is_empty()
         });
         let problems = Box::pin(self.lake.problems(Duration::ZERO)).await;
         let problems = problems.unwrap_or_else(|error| vec![error.to_string()]);

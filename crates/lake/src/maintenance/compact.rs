@@ -4,6 +4,7 @@
 //! The new snapshot carries over the watermark, epoch and commit id.
 //! Replaced files remain for readers of older snapshots.
 
+pub(crate) mod cleared;
 mod column;
 mod encode;
 pub(crate) mod files;

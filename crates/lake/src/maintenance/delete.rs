@@ -94,7 +94,7 @@ impl EventTable {
             done = done.and(Deleted::of(&task, file.as_ref()));
             sweep
                 .examined
-                .extend(file.iter().map(|file| (file.file_path().to_owned(), 0)));
+                .extend(file.iter().map(|file| (file.file_path().to_owned(), None)));
             added.extend(file.map(|file| (task.spec, file)));
             replaced.extend(task.files.into_iter().map(|file| file.path));
         }

@@ -36,10 +36,10 @@ impl Work {
                 (job.run.filter, job.run.progress) = (filter, Progress::default());
             }
         }
-        let before = job.run.total.rows_removed;
+        let before = job.run.total.files_removed;
         let has_more = self.sweep(round, job).await? && job.run.caught_up < CATCH_UPS_MAX;
         // A round that failed may have deleted rows, too.
-        if job.run.total.rows_removed > before || job.record.failures > 0 {
+        if job.run.total.files_removed > before || job.record.failures > 0 {
             for shard in self.shards.all() {
                 let recorded = shard.record_lake_change().await;
                 recorded.map_err(|error| Failed::Erasure(shard.id(), error))?;

@@ -86,11 +86,13 @@ pub(crate) struct Merger<'a> {
 impl Merger<'_> {
     /// Files without rows, which other engines may write, become none.
     pub(super) async fn run(&self, task: &Task) -> Result<Option<Rewritten>, LakeError> {
-        let rewrite = Rewrite::open(self.table, &task.files, self.limits, self.written).await?;
+        let mut rewrite = Rewrite::open(self.table, &task.files, self.limits, self.written).await?;
         let gone = match (self.filter, task.files.as_slice()) {
             (Some(filter), [file]) => {
                 let filter = filter.for_file(task.newest_us);
-                Some(matching_rows(self.table, self.written.files(), file, &filter).await?)
+                let found = matching_rows(self.table, self.written.files(), file, &filter).await?;
+                found.cleared.iter().for_each(|rows| rewrite.clear(rows));
+                Some(found.gone)
             }
             _ => None,
         };

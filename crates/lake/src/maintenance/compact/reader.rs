@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use arrow::array::{Array as _, ArrayRef, AsArray as _, new_null_array};
+use arrow::compute::nullif;
 use arrow::datatypes::{DataType, FieldRef};
 
 use super::source::{Batch, Batches, Chunks, Source};
@@ -53,10 +54,19 @@ impl<'a> Reader<'a> {
         for batch in batches.by_ref() {
             let batch = batch?;
             if batch.num_rows() > 0 {
-                self.batch.from_row += batch.num_rows();
-                let column = |(place, (_, field)): (&Option<usize>, &(i32, FieldRef))| match place {
-                    Some(place) => as_type(batch.column(*place), field),
-                    None => Ok(new_null_array(field.data_type(), batch.num_rows())),
+                let (from_row, rows) = (self.batch.from_row, batch.num_rows());
+                self.batch.from_row += rows;
+                let column = |(place, (id, field)): (&Option<usize>, &(i32, FieldRef))| {
+                    let Some(place) = place else {
+                        return Ok(new_null_array(field.data_type(), rows));
+                    };
+                    let mut values = as_type(batch.column(*place), field)?;
+                    for cleared in self.source.cleared.iter().filter(|_| field.is_nullable()) {
+                        if let Some(without) = cleared.rows_without(*id) {
+                            values = nullif(&values, &without.slice(from_row, rows))?;
+                        }
+                    }
+                    Ok::<_, LakeError>(values)
                 };
                 return Ok(Some(
                     places

@@ -24,6 +24,7 @@ use parquet::file::properties::DEFAULT_PAGE_SIZE;
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::SchemaDescriptor;
 
+use super::cleared::Cleared;
 use super::encode::{Encoded, Job, Window};
 use super::files::Written;
 use super::live::LiveFile;
@@ -92,6 +93,15 @@ impl<'a> Rewrite<'a> {
             bytes_max: limits.decoded_bytes_max,
             threads: limits.threads.max(1),
         })
+    }
+
+    /// Leaves values out of rows that are numbered through all inputs.
+    pub(crate) fn clear(&mut self, cleared: &Cleared) {
+        let mut from_row = 0;
+        for source in &mut self.sources {
+            source.cleared.push(cleared.slice(from_row, source.rows()));
+            from_row += source.rows();
+        }
     }
 
     /// The slices of all rows but those that are `gone`.
@@ -241,7 +251,9 @@ impl<'a> Rewrite<'a> {
     /// The inputs' paths. A deletion keeps none, because keys can contain the deleted data too.
     fn field_names(&self, rows: usize) -> FieldNames {
         let mut names = FieldNames::default();
-        if self.sources.iter().map(Source::rows).sum::<usize>() == rows {
+        if self.sources.iter().map(Source::rows).sum::<usize>() == rows
+            && self.sources.iter().all(|source| source.cleared.is_empty())
+        {
             let files = self.sources.iter().filter(|source| source.group == 0);
             files.for_each(|source| names.add_footer(source.metadata(), None));
         }

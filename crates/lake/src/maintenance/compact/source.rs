@@ -19,6 +19,7 @@ use parquet::file::metadata::{
 use parquet::file::properties::{DEFAULT_PAGE_SIZE, DEFAULT_WRITE_BATCH_SIZE};
 use parquet::file::reader::{ChunkReader, Length};
 
+use super::cleared::Cleared;
 use super::live::LiveFile;
 use crate::format::encoding::tail_bytes;
 use crate::format::file_columns::{self, FileColumn};
@@ -38,6 +39,8 @@ pub(crate) struct Source {
     pub(super) group: usize,
     /// The columns that may have values, by field id.
     columns: BTreeMap<i32, FileColumn>,
+    /// The values that are read as null.
+    pub(super) cleared: Vec<Cleared>,
 }
 
 impl Source {
@@ -73,6 +76,7 @@ impl Source {
                 footer: footer.clone(),
                 group,
                 columns,
+                cleared: Vec::new(),
             }
         };
         let groups = footer.metadata().row_groups().iter();
@@ -102,6 +106,9 @@ impl Source {
     /// The value that every row has, if the statistics prove one.
     pub(crate) fn only_value(&self, id: i32) -> Option<&[u8]> {
         self.columns.get(&id).filter(|column| !column.is_nested)?;
+        if self.cleared.iter().any(|of| of.rows_without(id).is_some()) {
+            return None;
+        }
         let mut values = self.chunks(id).map(only_value);
         let first = values.next()??;
         values.all(|value| value == Some(first)).then_some(first)

@@ -152,7 +152,9 @@ impl DeleteFilter {
             Self::Tenant { .. } => id?.to_owned(),
             Self::Older { .. } => {
                 let ages = self.with_ends(|end| end.saturating_sub(at_us));
-                format!("{:016x}", xxh3_64(&serde_json::to_vec(&ages).ok()?))
+                // Files that are clean by a mark of release 0.1.3 still have the values of links.
+                let suffix = if self.has_types() { "-cleared" } else { "" };
+                format!("{:016x}{suffix}", xxh3_64(&serde_json::to_vec(&ages).ok()?))
             }
         };
         Some(Mark {
@@ -223,6 +225,7 @@ impl DeleteFilter {
                 Column::EventName,
                 Column::ActorId,
                 Column::AnonymousId,
+                super::links::UNCLEARED,
             ],
             Self::Older { .. } => &[Column::Timestamp],
         };

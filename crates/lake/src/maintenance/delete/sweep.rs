@@ -32,8 +32,8 @@ const FAILURES_MAX: usize = 8;
 pub(crate) struct Sweep {
     /// By path.
     pub(super) manifests: BTreeMap<String, Candidates>,
-    /// The rows to delete in the files that were read or written, by path.
-    pub(super) examined: HashMap<String, u64>,
+    /// The rows to delete in the files that were read or written, by path; none if a file stays as it is.
+    pub(super) examined: HashMap<String, Option<u64>>,
     /// Whether files were read since the last mark.
     pub(super) is_unrecorded: bool,
     pub(crate) files_left: usize,
@@ -128,7 +128,7 @@ impl Sweep {
             .manifests
             .values()
             .flat_map(|of| of.files.iter().map(|entry| (&of.manifest, entry)));
-        all.filter(|(_, entry)| self.examined.get(&entry.file.path) != Some(&0))
+        all.filter(|(_, entry)| self.examined.get(&entry.file.path) != Some(&None))
     }
 
     /// The next files with rows to delete. A file that cannot be read is an error once nothing else advances.
@@ -161,7 +161,7 @@ impl Sweep {
             match result {
                 Ok(rows) => {
                     examined.push((entry.file.path.clone(), rows));
-                    let bytes = if (1..entry.file.rows).contains(&rows) {
+                    let bytes = if rows.is_some_and(|rows| rows < entry.file.rows) {
                         entry.file.size
                     } else {
                         0
@@ -170,7 +170,7 @@ impl Sweep {
                         break;
                     }
                     budget.bytes = budget.bytes.saturating_sub(bytes);
-                    hits.extend((rows > 0).then(|| Hit {
+                    hits.extend(rows.map(|rows| Hit {
                         entry: entry.clone(),
                         manifest: manifest.clone(),
                         rows,
@@ -198,24 +198,25 @@ impl Sweep {
     }
 }
 
-/// The number of a file's rows to delete.
+/// The number of a file's rows to delete; none if it stays as it is.
 async fn examine(
     pinned: &Pinned,
     entry: &Entry,
     filter: &DeleteFilter,
     space: &Semaphore,
-) -> Result<u64, LakeError> {
+) -> Result<Option<u64>, LakeError> {
     if verdict(filter, entry) == Verdict::All {
-        return Ok(entry.file.rows);
+        return Ok(Some(entry.file.rows).filter(|rows| *rows > 0));
     }
     if is_ruled_out(pinned, entry, filter).await? {
-        return Ok(0);
+        return Ok(None);
     }
     let rows = u32::try_from(entry.file.rows).unwrap_or(u32::MAX);
     let _space = space.acquire_many(rows.min(CONCURRENT_ROWS)).await;
     let (file, filter) = (LiveFile::of(entry), filter.for_file(newest_us(entry)));
-    let rows = matching_rows(&pinned.table, &pinned.files, &file, &filter).await?;
-    Ok(rows.count_set_bits() as u64)
+    let found = matching_rows(&pinned.table, &pinned.files, &file, &filter).await?;
+    let rows = found.gone.count_set_bits() as u64;
+    Ok((rows > 0 || !found.cleared.is_empty()).then_some(rows))
 }
 
 /// Whether the file's Bloom filters show that no row matches.
