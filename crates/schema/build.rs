@@ -53,6 +53,8 @@ const ANSWERS: &[&str] = &[
     "LossGroup",
     "LossExample",
     "PolicyPreview",
+    "PolicyChange",
+    "RetentionWait",
     "RulePreview",
     "RetentionPreview",
     "UsageResponse",

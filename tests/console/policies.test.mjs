@@ -49,7 +49,7 @@ test("rules drop events and remove fields, after a preview, in one tenant only",
   - { name: debug, where: "level:debug", drop: true }
   - { name: bodies, where: "service:api", remove: [attributes.http.body] }`;
   const refused = await apply("rules", policy).catch((error) => error);
-  assert.match(refused.stdout, /"debug": matches 1 and drops 1 of the 3 events.*"bodies": matches 1 and drops 0/s);
+  assert.match(refused.stdout, /"debug": matches 1 and drops 1 of the 3 events.*"bodies": matches 1 and changes 1/s);
   assert.match(refused.stderr, /nothing was stored; repeat the command with --yes/);
   await apply("rules", policy, "--yes");
   await apply("rules", policy);
@@ -107,7 +107,7 @@ test("retention by type keeps the links and traits of the events that remain", a
   const policy = "retention: {log: 7d, track: 90d}";
   assert.match(
     await apply("aged", policy, "--dry-run"),
-    /log in aged: 7d deletes up to 5 stored events\n.*track in aged: 90d deletes up to 2 /,
+    /log in aged: 7d deletes up to 5 stored events\n.*track in aged: 90d deletes up to 1 /s,
   );
   await apply("aged", policy, "--yes");
   await server.cli("lake", "delete", "--tenant", "aged", "--actor", "archives all events");
@@ -120,7 +120,7 @@ test("retention by type keeps the links and traits of the events that remain", a
 
   assert.match(
     await apply("", "retention: {page: 30d}", "--dry-run"),
-    /page in aged: 30d deletes up to 1 .*\n.*page in unchanged/,
+    /page in aged: 30d deletes up to 1 .*page in unchanged/s,
   );
   await apply("", "retention: {page: 30d}", "--yes");
   await apply("aged", "retention: {page: forever}");

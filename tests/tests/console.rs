@@ -75,6 +75,23 @@ fn policies() {
 }
 
 #[test]
+fn policy_changes() {
+    run("policy-changes");
+}
+
+#[test]
+fn policy_previews() {
+    run("policy-previews");
+}
+
+#[test]
+fn policy_upgrade() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let released = watershed_tests::released::binary("7679caa", dir.path().join("released"));
+    run_with("policy-upgrade", &[("RELEASED_BINARY", &released)]);
+}
+
+#[test]
 fn reload() {
     run("reload");
 }

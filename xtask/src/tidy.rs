@@ -154,6 +154,7 @@ const LAYERS: &[Layer] = &[
             "client",
             "storage",
             "access",
+            "policy",
             "sourcemaps",
         ],
         &["tonic", "object_store"],

@@ -1,11 +1,11 @@
-/** @file The editor of a policy. A change that loses data is applied only after its preview. */
+/** @file The editor of a policy. A change is applied only after its preview. */
 import { json } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
-import { count, plural } from "../../lib/format.js";
 import { link, navigate, param, submit } from "../../lib/url.js";
 import { showForm } from "../../ui/dialogs.js";
 import { button, card, heading, linkButton, muted, select } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
+import { effects, previewOf, waiting } from "./preview.js";
 
 /** @import { Row } from "../../lib/api.js" */
 
@@ -23,8 +23,9 @@ const NAME_CHARACTERS_MAX = 25;
 
 /** @param {AbortSignal} signal */
 export async function policyPage(signal) {
-  const query = `?defaults=${Boolean(param("defaults"))}`;
-  const { tenant, version, policy, effective } = await json(`policy${query}`, { signal });
+  const query = `?defaults=${Boolean(param("defaults"))}&as_tenant=${Boolean(param("as_tenant"))}`;
+  const stored = await json(`policy${query}`, { signal });
+  const { tenant, version, policy, effective } = stored;
   const types = Object.fromEntries(Object.keys(effective.retention).map((type) => [type, type]));
   const retention = inputs({ default: "All other types", ...types }, policy.retention, effective.retention);
   const limits = inputs(LIMITS, policy.limits, effective.limits);
@@ -34,12 +35,14 @@ export async function policyPage(signal) {
   let runs = 0;
   const read = () => ({ version, retention: retention.read(), rules: rules.read(), limits: limits.read() });
   /** @param {boolean} applies */
-  const run = (applies) =>
+  const run = (applies, options = query) =>
     result.load([runs++], async (loading) => {
       const body = read();
-      const preview = await json(`policy/preview${query}`, { body, signal: loading });
-      if (applies && (!preview.adds_loss || (await showForm("This change loses data", "Apply it", effects(preview))))) {
-        await json(`policy${query}`, { body });
+      const preview = await previewOf(options, body, loading);
+      const title = preview.adds_loss ? "This change loses data" : "This changes what applies";
+      const isNeeded = preview.adds_loss || preview.changes.length > 0;
+      if (applies && (!isNeeded || (await showForm(title, "Apply it", effects(preview))))) {
+        await json(`policy${options}`, { body });
         if (added.length > 0) navigate(link("usage", { tab: "policy" }));
         else submit();
       }
@@ -49,13 +52,18 @@ export async function policyPage(signal) {
   const other = param("defaults")
     ? linkButton("Policy of this tenant", link("usage", { tab: "policy" }))
     : linkButton("Defaults of all tenants", link("usage", { tab: "policy", defaults: 1 }));
+  const isRestored = stored.waits.some((/** @type {Row} */ wait) => !wait.until);
+  const confirm = button("Confirm the restored retention", () => run(true, `${query}&confirm_restore=true`));
   return [
+    ...waiting(stored.waits),
+    isRestored && h("div", "row", confirm),
+    otherDocument(stored),
     card(
       heading(tenant === "*" ? "Default rules" : `Rules of ${tenant}`, other),
       h(
         "p",
         "pad muted",
-        "The first rule that drops or samples an event decides. A tenant's rules come before the defaults.",
+        "The first rule that drops or samples an event decides. The operator's rules come first, then the tenant's, then the defaults.",
       ),
       rules.element,
     ),
@@ -70,6 +78,14 @@ export async function policyPage(signal) {
     ),
     result,
   ];
+}
+
+/** The document that applies beside the one in the editor. @param {Row} stored */
+function otherDocument({ author, other_policy }) {
+  if (!other_policy) return null;
+  const edit = author === "operator" && linkButton("Edit it", link("usage", { tab: "policy", as_tenant: 1 }));
+  const title = `The ${author === "operator" ? "tenant" : "operator"}'s document also applies`;
+  return card(heading(title, edit), h("pre", "pad", JSON.stringify(other_policy, null, 2)));
 }
 
 /** The rule that a link proposes. @param {Row[]} stored @returns {Row[]} */
@@ -129,19 +145,4 @@ function ruleList(stored) {
     button("Add a rule", () => add({}).focus()),
   );
   return { element: h("div", "pad stack", list, more), read: () => [...readers.values()].map((read) => read()) };
-}
-
-/** @param {Row} preview */
-function effects({ events, rules, retention }) {
-  const lines = [
-    ...rules.map(
-      (/** @type {Row} */ { name, matched, dropped }) =>
-        `“${name}” matches ${count(matched)} and drops ${count(dropped)} of the ${plural(events, "event")} of the last 24 hours.`,
-    ),
-    ...retention.map(
-      (/** @type {Row} */ one) =>
-        `Keeping ${one.event_type} for ${one.retention} deletes up to ${plural(one.events, "stored event")} of ${one.tenant}.`,
-    ),
-  ];
-  return lines.length > 0 ? lines.map((line) => h("p", {}, line)) : [muted("No stored event is affected.")];
 }

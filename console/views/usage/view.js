@@ -36,7 +36,7 @@ export default function usage(page, signal) {
   page.append(toolbar("Usage", h("div", "tabs", views), h("span", "grow"), periods), content);
   return () =>
     content.load(
-      ["days", "defaults", "drop", "remove"].map((name) => param(name)),
+      ["days", "defaults", "as_tenant", "drop", "remove"].map((name) => param(name)),
       async (loading) => (isPolicy ? (await import("./policy.js")).policyPage(loading) : figures(loading)),
     );
 }

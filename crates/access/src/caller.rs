@@ -162,6 +162,12 @@ impl Caller {
         !self.is_internal && self.key.as_ref().is_none_or(is_admin)
     }
 
+    /// Whether the caller has the scope `admin`. A refusal is not counted.
+    #[must_use]
+    pub fn is_admin(&self) -> bool {
+        self.check(Access::Admin, now_ms()).is_ok()
+    }
+
     /// Whether the caller may query a tenant, or all of them for `None`.
     #[must_use]
     pub fn may_query(&self, tenant: Option<&TenantId>) -> bool {

@@ -249,6 +249,12 @@ impl Node {
         self.all_have(watershed_cluster::SELECTIONS_REVISION)
     }
 
+    /// Whether every node lets a shorter retention wait.
+    #[must_use]
+    pub fn delays_retention(&self) -> bool {
+        self.all_have(watershed_cluster::WAITS_REVISION)
+    }
+
     /// Whether every node can delete the traces of a person.
     #[must_use]
     pub fn deletes_traces(&self) -> bool {

@@ -1,6 +1,7 @@
 //! Restores a backup as the data folder of a new cluster's first node, and fills its lake.
 
 mod from_lake;
+mod policies;
 
 use std::time::{Duration, Instant};
 
@@ -64,8 +65,8 @@ pub async fn restore(
         manifest: &manifest,
         backup_id: &restored.backup.id,
     };
-    let warning = Box::pin(job.run(options.keep_lake)).await?;
-    restored.warnings.extend(warning);
+    let warnings = Box::pin(job.run(options.keep_lake)).await?;
+    restored.warnings.extend(warnings);
     Ok(restored)
 }
 
@@ -126,8 +127,8 @@ struct Job<'a> {
 }
 
 impl Job<'_> {
-    /// Returns a warning.
-    async fn run(&self, keep_lake: bool) -> anyhow::Result<Option<String>> {
+    /// Returns warnings.
+    async fn run(&self, keep_lake: bool) -> anyhow::Result<Vec<String>> {
         let mut founder = Founder::begin(self.config)?;
         let lake = match watershed_storage::connect_lake(self.config, &founder.folder).await {
             Err(error)
@@ -185,9 +186,9 @@ impl Job<'_> {
             .with_context(|| format!("shard {shard}"))?;
         }
         let kept_lake = lake.as_ref().filter(|_| keep_lake);
-        let (state, warning) = self.control(kept_lake).await?;
+        let (state, warnings) = self.control(kept_lake).await?;
         founder.finish(state, kept_lake).await?;
-        Ok(warning)
+        Ok(warnings)
     }
 
     async fn tables(&self, lake: &Lake) -> anyhow::Result<()> {
@@ -329,13 +330,15 @@ impl Job<'_> {
         Ok(())
     }
 
-    /// The backup's control state with the routing of a lake that is kept, and a warning.
+    /// The backup's control state with the routing of a lake that is kept, and warnings.
     async fn control(
         &self,
         kept_lake: Option<&Lake>,
-    ) -> anyhow::Result<(ControlState, Option<String>)> {
+    ) -> anyhow::Result<(ControlState, Vec<String>)> {
         let mut state = ControlState::decode(self.repository.read(&self.manifest.control).await?)?;
-        let mut warning = None;
+        let mut warnings = Vec::new();
+        // Without a copy, nothing shows that the lake's events were subject to any policy.
+        let mut lost = kept_lake.map(|_| ControlState::default());
         if let Some(lake) = kept_lake
             && let Some(copy) = ControlCopy::read(&lake.pin().await?).await?
         {
@@ -346,12 +349,13 @@ impl Job<'_> {
             );
             if !Version::of(&copied_part(state.clone())).has_contents_of(&Version::of(&copy.state))
             {
-                warning = Some(format!(
+                warnings.push(format!(
                     "the lake has other keys or stored objects, from {}, which the first start replaces by the backup's; \
                      to keep them, empty the data folder and run `watershed restore --from-lake`",
                     humantime::format_rfc3339_seconds(copy.written)
                 ));
             }
+            lost = Some(copy.state.clone());
             state.restored_from.insert(0, copy.origin());
             state.spread_tenants.extend(copy.state.spread_tenants);
             if copy.state.routing.len() > state.routing.len() {
@@ -363,6 +367,7 @@ impl Job<'_> {
             backup_id: self.backup_id.to_owned(),
         };
         state.restored_from.insert(0, origin);
-        Ok((state, warning))
+        warnings.extend(policies::hold(&mut state, lost.as_ref(), self.backup_id)?);
+        Ok((state, warnings))
     }
 }

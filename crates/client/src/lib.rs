@@ -86,8 +86,8 @@ pub use watershed_schema::proto::{
     DeleteSourceMapsRequest, SourceMapFile, StoredSourceMap, UploadSourceMapsRequest,
 };
 pub use watershed_schema::proto::{
-    Largest, LargestResponse, PolicyPreview, RetentionPreview, RulePreview, StoredPolicy,
-    UsageRequest, UsageResponse, UsageRow,
+    Largest, LargestResponse, PolicyChange, PolicyPreview, RetentionPreview, RetentionWait,
+    RulePreview, StoredPolicy, UsageRequest, UsageResponse, UsageRow,
 };
 pub use watershed_schema::proto::{Loss, LossExample, LossGroup};
 pub use watershed_schema::{self as schema, Column};

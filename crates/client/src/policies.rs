@@ -13,6 +13,8 @@ use crate::{Client, Error, MESSAGE_BYTES_MAX, Service};
 pub struct Policies {
     service: PolicyServiceClient<Service>,
     defaults: bool,
+    as_tenant: bool,
+    confirm_restore: bool,
 }
 
 impl Client {
@@ -24,6 +26,8 @@ impl Client {
         Policies {
             service,
             defaults: false,
+            as_tenant: false,
+            confirm_restore: false,
         }
     }
 
@@ -60,6 +64,24 @@ impl Policies {
     pub fn defaults(self) -> Self {
         Self {
             defaults: true,
+            ..self
+        }
+    }
+
+    /// Manages the tenant's own document, although the key is an admin of all tenants.
+    #[must_use]
+    pub fn for_tenant(self) -> Self {
+        Self {
+            as_tenant: true,
+            ..self
+        }
+    }
+
+    /// Makes [`Self::apply`] end the wait of a retention that a restore has shortened, and previews show that.
+    #[must_use]
+    pub fn confirming_restore(self) -> Self {
+        Self {
+            confirm_restore: true,
             ..self
         }
     }
@@ -104,6 +126,19 @@ impl Policies {
             .into_inner())
     }
 
+    /// Like [`Self::preview`], but without counts, so that it waits for no query.
+    ///
+    /// # Errors
+    /// [`Error::Status`] with the first mistake.
+    pub async fn changes(&self, file: &str) -> Result<PolicyPreview, Error> {
+        let request = PolicyRequest {
+            changes_only: true,
+            ..self.request(file)
+        };
+        let response = self.service.clone().preview_policy(request).await;
+        Ok(response?.into_inner())
+    }
+
     /// Creates or replaces the policy.
     ///
     /// # Errors
@@ -125,6 +160,7 @@ impl Policies {
     fn which(&self) -> GetPolicyRequest {
         GetPolicyRequest {
             defaults: self.defaults,
+            as_tenant: self.as_tenant,
         }
     }
 
@@ -132,6 +168,9 @@ impl Policies {
         PolicyRequest {
             file: file.to_owned(),
             defaults: self.defaults,
+            as_tenant: self.as_tenant,
+            confirm_restore: self.confirm_restore,
+            changes_only: false,
         }
     }
 }

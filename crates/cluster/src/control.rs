@@ -19,6 +19,7 @@ pub use machine::Control;
 pub use objects::Objects;
 pub use outcome::{Accepted, Outcome, Refusal, decode_outcome};
 pub use plan::{Seen, Step, due_groups, next_step, places_for, spread_step};
+pub use revision::WAITS_REVISION;
 pub use revision::{
     CONTROL_REVISION, EXPIRY_REVISION, METERS_REVISION, NUMBERED_IDS_REVISION, OBJECTS_REVISION,
     POLICIES_REVISION, RELEASE, ROUTING_REVISION, SAMPLING_REVISION, SELECTIONS_REVISION,

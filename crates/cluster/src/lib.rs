@@ -11,6 +11,7 @@ mod routing;
 mod state_machine;
 mod transport;
 
+pub use control::WAITS_REVISION;
 pub use control::{
     Accepted, CONTROL_REVISION, Control, ControlView, EXPIRY_REVISION, KEYS_MAX, Key, Keys,
     METERS_REVISION, NUMBERED_IDS_REVISION, Node, OBJECTS_REVISION, Objects, Outcome,

@@ -5,40 +5,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
 use watershed_panels::{Invalid, invalid};
 use watershed_schema::{EVENT_TYPES, EventType};
 
-use crate::{Kept, Limit, Limits, Policy, Retention};
-
-/// The parts of a policy that a tenant cannot raise.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Bounds {
-    pub retention: Retention,
-    pub limits: Limits,
-}
-
-/// The value of a stored object, as JSON.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Stored {
-    pub policy: Policy,
-    /// Those of the last policy that an operator has applied.
-    pub granted: Bounds,
-}
-
-impl Stored {
-    /// A policy that an operator applies.
-    #[must_use]
-    pub fn granting(policy: Policy) -> Self {
-        let granted = Bounds {
-            retention: policy.retention.clone(),
-            limits: policy.limits,
-        };
-        Self { policy, granted }
-    }
-}
+use crate::{Bounds, Kept, Limit, Limits, Policy, Retention, Rule, Stored};
 
 /// The bounds in a node's settings.
 #[derive(Clone, Debug, Default)]
@@ -73,9 +43,13 @@ impl Settings {
 /// All that bears on one tenant.
 #[derive(Clone, Copy)]
 pub struct Layers<'a> {
-    own: Option<&'a Policy>,
-    /// The first that has a value gives the highest that the tenant may have.
-    ceilings: [Option<&'a Bounds>; 4],
+    /// Whether `own` is absent because the defaults themselves are the subject.
+    is_of_defaults: bool,
+    own: Option<&'a Stored>,
+    defaults: Option<&'a Stored>,
+    /// The settings for this tenant, and for all.
+    named: Option<&'a Bounds>,
+    usual: &'a Bounds,
 }
 
 impl<'a> Layers<'a> {
@@ -87,30 +61,78 @@ impl<'a> Layers<'a> {
         defaults: Option<&'a Stored>,
         settings: &'a Settings,
     ) -> Self {
-        let granted = |stored: Option<&'a Stored>| stored.map(|stored| &stored.granted);
         Self {
-            own: own.map(|stored| &stored.policy),
-            ceilings: [
-                granted(own),
-                settings.tenants.get(tenant),
-                granted(defaults),
-                Some(&settings.usual),
-            ],
+            is_of_defaults: false,
+            own,
+            defaults,
+            named: settings.tenants.get(tenant),
+            usual: &settings.usual,
         }
     }
 
-    fn ceiling<T>(&self, value: impl Fn(&Bounds) -> Option<T>) -> Option<T> {
-        self.ceilings.into_iter().flatten().find_map(value)
+    /// All that bears on a tenant without a policy or settings of its own.
+    #[must_use]
+    pub fn of_defaults(defaults: &'a Stored, settings: &'a Settings) -> Self {
+        Self {
+            is_of_defaults: true,
+            ..Self::new(crate::ALL_TENANTS, None, Some(defaults), settings)
+        }
     }
 
-    /// The retention of an event type.
+    /// The same with another object of the tenant, or other defaults for [`Self::of_defaults`].
+    #[must_use]
+    pub fn replaced(mut self, stored: &'a Stored) -> Self {
+        match self.is_of_defaults {
+            true => self.defaults = Some(stored),
+            false => self.own = Some(stored),
+        }
+        self
+    }
+
+    pub(crate) fn objects(&self) -> impl Iterator<Item = &'a Stored> + use<'a> {
+        self.own.into_iter().chain(self.defaults)
+    }
+
+    /// The rules in the order in which they apply.
+    #[must_use]
+    pub fn rules(&self) -> Vec<&'a Rule> {
+        self.objects().flat_map(Stored::rules).collect()
+    }
+
+    fn of_tenant(&self) -> Option<&'a Policy> {
+        self.own?.tenant.as_ref()
+    }
+
+    /// The highest values for this tenant, and for all. The first that exists counts.
+    fn ceilings<T>(&self, value: impl Fn(&Retention, &Limits) -> Option<T>) -> [Option<T>; 2] {
+        [(self.own, self.named), (self.defaults, Some(self.usual))].map(|(stored, settings)| {
+            let granted = stored.and_then(|stored| stored.operator.as_ref());
+            let granted = granted.and_then(|policy| value(&policy.retention, &policy.limits));
+            granted.or_else(|| settings.and_then(|bounds| value(&bounds.retention, &bounds.limits)))
+        })
+    }
+
+    /// The longest retention that the tenant may have at a time.
+    fn granted(&self, kind: EventType, at_ms: i64) -> Kept {
+        let [own, usual] = self.ceilings(|retention, _| retention.of(kind));
+        let held = self.defaults.and_then(|stored| stored.held(kind, at_ms));
+        let usual = usual.unwrap_or(Kept::Forever);
+        own.unwrap_or(held.map_or(usual, |held| held.max(usual)))
+    }
+
+    /// The retention of an event type once nothing waits.
     #[must_use]
     pub fn kept(&self, kind: EventType) -> Kept {
-        let own = self.own.and_then(|policy| policy.retention.of(kind));
-        let both = own
-            .into_iter()
-            .chain(self.ceiling(|bounds| bounds.retention.of(kind)));
-        both.min().unwrap_or(Kept::Forever)
+        self.kept_at(kind, i64::MAX)
+    }
+
+    /// The retention of an event type that applies at a time.
+    #[must_use]
+    pub fn kept_at(&self, kind: EventType, at_ms: i64) -> Kept {
+        let own = self.of_tenant().and_then(|own| own.retention.of(kind));
+        let kept = own.unwrap_or(Kept::Forever).min(self.granted(kind, at_ms));
+        let held = self.own.and_then(|stored| stored.held(kind, at_ms));
+        held.map_or(kept, |held| held.max(kept))
     }
 
     /// The limits, each of which has a value.
@@ -122,10 +144,9 @@ impl<'a> Layers<'a> {
             events_per_day,
             bytes_per_day,
         ] = std::array::from_fn(|at| {
-            let own = self.own.and_then(|policy| policy.limits.all()[at]);
-            let both = own
-                .into_iter()
-                .chain(self.ceiling(|bounds| bounds.limits.all()[at]));
+            let own = self.of_tenant().and_then(|policy| policy.limits.all()[at]);
+            let [named, usual] = self.ceilings(|_, limits| limits.all()[at]);
+            let both = own.into_iter().chain(named.or(usual));
             Some(both.min_by_key(|limit| limit.rank()).unwrap_or_default())
         });
         Limits {
@@ -146,13 +167,13 @@ impl<'a> Layers<'a> {
         }
     }
 
-    /// Refuses a policy that asks for more than operators have set. Its `default` retention may be
-    /// longer than that of single types, which then keep their own.
+    /// Refuses a tenant's document that asks for more than operators have set, unless its `earlier` one
+    /// did too. Its `default` retention may be longer than that of single types, which then keep their own.
     ///
     /// # Errors
     /// With the first such value.
-    pub fn check(&self) -> Result<(), Invalid> {
-        let Some(own) = self.own else {
+    pub fn check(&self, earlier: &Policy) -> Result<(), Invalid> {
+        let Some(own) = self.of_tenant() else {
             return Ok(());
         };
         let refuse = |field: String, wanted: String, granted: String| {
@@ -160,9 +181,10 @@ impl<'a> Layers<'a> {
                 "{field}: {wanted} is more than {granted}; only an admin of all tenants can raise it"
             ))
         };
-        let longest = EVENT_TYPES.map(|(kind, _)| self.ceiling(|bounds| bounds.retention.of(kind)));
-        let longest = longest.map(|kept| kept.unwrap_or(Kept::Forever));
-        for (name, wanted) in &own.retention.0 {
+        let longest = EVENT_TYPES.map(|(kind, _)| self.granted(kind, i64::MAX));
+        let is_new =
+            |(name, wanted): &(&String, &Kept)| earlier.retention.0.get(*name) != Some(wanted);
+        for (name, wanted) in own.retention.0.iter().filter(is_new) {
             let of_type = EventType::from_name(name).map(|kind| longest[kind as usize]);
             let granted = of_type.or(longest.into_iter().max());
             if let Some(granted) = granted.filter(|granted| granted < wanted) {
@@ -174,8 +196,10 @@ impl<'a> Layers<'a> {
             }
         }
         let pairs = own.limits.all().into_iter().zip(self.limits().all());
-        for (name, (wanted, granted)) in Limits::NAMES.into_iter().zip(pairs) {
+        let named = Limits::NAMES.into_iter().zip(earlier.limits.all());
+        for ((name, earlier), (wanted, granted)) in named.zip(pairs) {
             if let Some((wanted, Limit(granted))) = wanted
+                .filter(|_| wanted != earlier)
                 .zip(granted)
                 .filter(|(wanted, granted)| wanted != granted)
             {

@@ -13,7 +13,6 @@ use watershed_schema::{EVENT_TYPES, EventType};
 
 use crate::Rule;
 
-/// One bit for each rule of a tenant and of the defaults fits into 128.
 pub(crate) const RULES_MAX: usize = 50;
 const DAY_MS: i64 = 86_400_000;
 const OTHER_TYPES: &str = "default";
@@ -61,6 +60,21 @@ impl Policy {
         }
         Ok(policy)
     }
+
+    /// Whether a file has no document, as after a command that failed to write it. `{}` is one.
+    #[must_use]
+    pub fn is_blank(text: &str) -> bool {
+        let mut lines = (text.lines()).map(|line| line.split('#').next().unwrap_or(line).trim());
+        lines.all(|line| ["", "---", "...", "null", "~"].contains(&line))
+    }
+}
+
+/// The parts of a policy that a tenant cannot raise.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Bounds {
+    pub retention: Retention,
+    pub limits: Limits,
 }
 
 /// The age at which events are deleted from the lake, by event type or `default`.
@@ -148,13 +162,13 @@ impl JsonSchema for Kept {
 #[serde(default, deny_unknown_fields)]
 pub struct Limits {
     /// On each node.
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default", deserialize_with = "events")]
     pub events_per_second: Option<Limit>,
     /// On each node.
     #[serde(skip_serializing_if = "is_default")]
     pub bytes_per_second: Option<Limit>,
     /// In the cluster, for a day in UTC. Dropped events do not count.
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(skip_serializing_if = "is_default", deserialize_with = "events")]
     pub events_per_day: Option<Limit>,
     /// In the cluster, for a day in UTC. Dropped events do not count.
     #[serde(skip_serializing_if = "is_default")]
@@ -190,11 +204,39 @@ impl Limit {
     }
 }
 
+/// A number, or a text with a unit. `0.5` would be no limit, and `1.000` may be meant as a thousand.
+fn amount(value: &Value) -> Option<Limit> {
+    let Some(text) = value.as_str() else {
+        return value.as_u64().map(Limit);
+    };
+    let amount = text.parse::<bytesize::ByteSize>().ok()?.as_u64();
+    let is_exact = !text.contains('.') || amount >= 10 && text.contains(char::is_alphabetic);
+    is_exact.then_some(Limit(amount))
+}
+
+/// A number of events has no unit of bytes: `1B` would be one event.
+fn events<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Limit>, D::Error> {
+    let Some(value) = Option::<Value>::deserialize(from)? else {
+        return Ok(None);
+    };
+    let is_size = value
+        .as_str()
+        .is_some_and(|text| text.contains(['b', 'B', 'i', 'I']));
+    amount(&value)
+        .filter(|_| !is_size)
+        .map(Some)
+        .ok_or_else(|| {
+            let text = value.to_string();
+            D::Error::custom(format!(
+                "limits: {text:.40} is not a whole number of events, such as 1000000000 or 500k"
+            ))
+        })
+}
+
 impl<'de> Deserialize<'de> for Limit {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let value = Value::deserialize(from)?;
-        let size = || Some(value.as_str()?.parse::<bytesize::ByteSize>().ok()?.as_u64());
-        (value.as_u64().or_else(size).map(Self)).ok_or_else(|| {
+        amount(&value).ok_or_else(|| {
             let text = value.to_string();
             D::Error::custom(format!(
                 "limits: {text:.40} is not a whole number or a size such as 10GiB"
@@ -210,7 +252,7 @@ impl JsonSchema for Limit {
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({
-            "description": "A whole number, or a size such as `10GiB`. 0 is no limit.",
+            "description": "A whole number, or for bytes a size such as `10GiB`. 0 is no limit.",
             "type": ["integer", "string"],
             "examples": [1_000_000],
         })

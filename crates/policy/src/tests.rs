@@ -1,8 +1,8 @@
-//! Documents, bounds, sampling and the removal of fields.
+//! Documents, sampling and the removal of fields.
 
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed};
-use watershed_schema::{BatchBuilder, Column, EventBatch, EventType, TenantId};
+use watershed_schema::{BatchBuilder, Column, EventBatch, TenantId};
 
 use crate::*;
 
@@ -53,43 +53,6 @@ fn mistakes_name_the_field_and_the_limit() {
     ] {
         let error = Policy::read(text.as_bytes()).unwrap_err().0;
         assert!(error.contains(message), "{text}: {error}");
-    }
-}
-
-#[test]
-fn tenant_lowers_its_bounds_and_cannot_raise_them() {
-    let mut settings = Settings::default();
-    settings.usual.retention = Retention::of_all(Kept::Millis(1));
-    let defaults = Stored::granting(policy(
-        "{retention: {default: 90d, log: 7d}, limits: {bytes_per_day: 1KiB}}",
-    ));
-    let mut own = Stored::granting(policy(
-        "{retention: {track: forever}, limits: {events_per_day: 100}}",
-    ));
-    own.policy = policy("{retention: {default: 30d}, limits: {events_per_second: 5}}");
-    let layers = Layers::new("acme", Some(&own), Some(&defaults), &settings);
-    layers.check().unwrap();
-    let kept = [EventType::Log, EventType::Track].map(|kind| layers.kept(kind).to_string());
-    assert_eq!(kept, ["7d", "30d"]);
-    assert_eq!(
-        layers.limits().all().map(|limit| limit.unwrap().0),
-        [5, 0, 100, 1024]
-    );
-
-    for (text, message) in [
-        ("retention: {log: 8d}", "retention.log: 8d is more than 7d"),
-        ("limits: {events_per_day: 101}", "101 is more than 100"),
-        ("limits: {bytes_per_day: 0}", "no limit is more than 1024"),
-    ] {
-        own.policy = policy(text);
-        let layers = Layers::new("acme", Some(&own), Some(&defaults), &settings);
-        assert!(layers.check().unwrap_err().0.contains(message), "{text}");
-        assert_eq!(layers.kept(EventType::Log).to_string(), "7d");
-        assert_eq!(layers.kept(EventType::Track), Kept::Forever);
-        assert_eq!(
-            layers.limits().all().map(|limit| limit.unwrap().0),
-            [0, 0, 100, 1024]
-        );
     }
 }
 

@@ -44,14 +44,14 @@ pub(crate) fn defaults_of(view: &ControlView) -> Option<&Object> {
 }
 
 pub(crate) fn parse(object: &Object) -> Result<Stored, Refusal> {
-    serde_json::from_slice(&object.value).map_err(|error| {
+    Stored::read(&object.value, object.version).map_err(|error| {
         Refusal::Unavailable(format!(
             "this node cannot read a stored policy, and may need an upgrade: {error}"
         ))
     })
 }
 
-pub(crate) async fn compile(engine: &Engine, rules: &[Rule]) -> Result<CompiledRules, Refusal> {
+pub(crate) async fn compile(engine: &Engine, rules: Vec<&Rule>) -> Result<CompiledRules, Refusal> {
     let mut compiled = Vec::new();
     for (at, rule) in rules.iter().enumerate() {
         let (text, action) = (
@@ -132,7 +132,7 @@ impl Policies {
         {
             let compiled = one
                 .rules
-                .get_or_try_init(|| Box::pin(compile(engine, &one.stored.policy.rules)));
+                .get_or_try_init(|| Box::pin(compile(engine, one.stored.rules().collect())));
             // The sender has made no mistake, and must not give its events up.
             compiled
                 .await

@@ -24,7 +24,7 @@ impl Service {
         })
     }
 
-    /// Runs the maintenance of all tables now.
+    /// Runs the maintenance of all tables now, also with a retention that a policy has just shortened.
     pub async fn maintain(
         &self,
         caller: &Caller,
@@ -32,6 +32,9 @@ impl Service {
     ) -> Result<proto::MaintainResponse, Refusal> {
         caller.require(Access::ClusterAdmin)?;
         caller.audit_detail("dry_run", dry_run);
+        if !dry_run {
+            Box::pin(self.end_waits(caller)).await?;
+        }
         let steps = self.parts.node.maintain(dry_run).await;
         let steps = steps.map_err(Refusal::unavailable)?;
         caller.audit_failure(steps.iter().map(|step| &step.failed));

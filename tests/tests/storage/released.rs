@@ -144,7 +144,12 @@ fn assert_policy_map_and_routing(data: &str) {
     assert_eq!(cluster["shards"], 4);
     assert_eq!(cluster["tenants"][0]["tenant"], "acme");
     assert_eq!(cluster["tenants"][0]["shards"], json!([2, 0, 1]));
+    // The release did not record who wrote a document that has only rules.
     assert_contains(&cli(&["policies", "get"]), "event_name:Noise");
+    assert_contains(
+        &cli(&["policies", "get", "--as-tenant"]),
+        "event_name:Noise",
+    );
     assert_contains(&cli(&["sourcemaps", "list"]), "kept.js");
 
     let text = |key, value| json!({ "key": key, "value": { "stringValue": value } });

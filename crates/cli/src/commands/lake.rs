@@ -39,7 +39,7 @@ enum What {
     /// Manage rows that the lake refused. Queries do not see them until they are replayed.
     #[command(subcommand)]
     DeadLetters(dead_letters::Action),
-    /// Run retention, compaction, snapshot expiry and orphan cleanup now. They also run automatically.
+    /// Run retention, compaction, snapshot expiry and orphan cleanup now. They also run automatically, but then a retention that a policy has shortened waits a day.
     Maintain {
         #[command(flatten)]
         target: Target,

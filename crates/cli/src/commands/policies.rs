@@ -1,16 +1,18 @@
 //! `watershed policies`: retention, rules and limits as files.
 
+mod preview;
+
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use serde_json::Value;
-use watershed_client::{Policies, PolicyPreview, StoredPolicy};
+use watershed_client::{Policies, StoredPolicy};
 use watershed_panels::rfc3339;
 
 use super::dashboards::read_document;
+use crate::Target;
 use crate::out::{self, Failure};
 use crate::render::{self, Layout};
-use crate::{Target, text};
 
 pub(crate) const EXAMPLES: &str = "Examples:
   watershed policies get --tenant acme > policy.json
@@ -31,6 +33,9 @@ struct Which {
     /// The defaults of all tenants, instead of one tenant's policy.
     #[arg(long)]
     defaults: bool,
+    /// The document of the tenant's own admin, instead of the operator's.
+    #[arg(long, conflicts_with = "defaults")]
+    as_tenant: bool,
     #[command(flatten)]
     target: Target,
 }
@@ -44,7 +49,7 @@ enum Action {
         #[command(flatten)]
         target: Target,
     },
-    /// Print a policy as JSON.
+    /// Print your document as JSON. The other author's, and a retention that waits, go to standard error.
     Get {
         /// Print the retention and limits that apply, with those of the defaults and the settings.
         #[arg(long)]
@@ -52,11 +57,11 @@ enum Action {
         #[command(flatten)]
         which: Which,
     },
-    /// Show what a policy would drop and delete, and store it.
+    /// Show what a policy would change, drop and delete, and store it.
     Apply {
         /// A file in YAML or JSON, or - for standard input.
         file: PathBuf,
-        /// Store it even if it drops events, removes fields or shortens a retention.
+        /// Do not ask. A script needs it to drop events, remove fields or shorten a retention.
         #[arg(long)]
         yes: bool,
         /// Only show its effects.
@@ -65,9 +70,17 @@ enum Action {
         #[command(flatten)]
         which: Which,
     },
-    /// Delete a policy, so that the defaults and the settings apply.
+    /// Delete your document, so that the other author's, the defaults and the settings apply.
     Delete {
-        /// Delete it even if that shortens a retention.
+        /// Do not ask. A script needs it to shorten a retention.
+        #[arg(long)]
+        yes: bool,
+        #[command(flatten)]
+        which: Which,
+    },
+    /// Let the shorter retention of a restored policy apply.
+    Confirm {
+        /// Do not ask. A script needs it.
         #[arg(long)]
         yes: bool,
         #[command(flatten)]
@@ -80,6 +93,8 @@ impl Which {
         let policies = self.target.connect().await?.policies();
         Ok(if self.defaults {
             policies.defaults()
+        } else if self.as_tenant {
+            policies.for_tenant()
         } else {
             policies
         })
@@ -108,11 +123,19 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
                     .list()
                     .await?
                     .iter()
-                    .map(summary),
+                    .flat_map(summaries),
             );
             render::print_texts(
                 layout,
-                ["tenant", "retention", "rules", "limits", "updated"],
+                [
+                    "tenant",
+                    "retention",
+                    "rules",
+                    "limits",
+                    "updated",
+                    "author",
+                    "waits",
+                ],
                 &rows,
             )
         }
@@ -126,7 +149,9 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
             if !effective {
                 policy["version"] = stored.version.into();
             }
-            Ok(out::data(&format!("{policy:#}\n"))?)
+            out::data(&format!("{policy:#}\n"))?;
+            print_notes(&stored);
+            Ok(())
         }
         Action::Apply {
             file,
@@ -135,79 +160,89 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
             which,
         } => {
             let (file, policies) = (read_document(&file)?, which.connect().await?);
-            // A limit must not wait for queries over a tenant that floods the cluster.
-            if !yes {
-                let preview = policies.preview(&file).await?;
-                show(&preview)?;
-                if dry_run {
-                    return Ok(());
-                }
-                confirm(&preview, "stored")?;
+            if dry_run {
+                return preview::show(&policies.preview(&file).await?);
             }
+            preview::confirm(&policies, &file, "stored", yes).await?;
             let stored = policies.apply(&file).await?;
             out::print_note(&format!(
                 "stored {} with the version {}",
                 name(&stored),
                 stored.version
             ));
+            print_notes(&stored);
             Ok(())
         }
         Action::Delete { yes, which } => {
             let policies = which.connect().await?;
-            if !yes {
-                let preview = policies.preview("{}").await?;
-                show(&preview)?;
-                confirm(&preview, "deleted")?;
+            preview::confirm(&policies, "{}", "deleted", yes).await?;
+            let stored = policies.delete().await?;
+            out::print_note(&format!("deleted {}", name(&stored)));
+            print_notes(&stored);
+            Ok(())
+        }
+        Action::Confirm { yes, which } => {
+            let policies = which.connect().await?.confirming_restore();
+            let stored = policies.get().await?;
+            if !stored.waits.iter().any(|wait| wait.until.is_empty()) {
+                out::print_note(&format!("{} awaits no confirmation", name(&stored)));
+                return Ok(());
             }
-            out::print_note(&format!("deleted {}", name(&policies.delete().await?)));
+            let mut file = parsed(&stored.policy);
+            file["version"] = stored.version.into();
+            preview::confirm(&policies, &file.to_string(), "confirmed", yes).await?;
+            let stored = policies.apply(&file.to_string()).await?;
+            out::print_note(&format!("confirmed {}", name(&stored)));
+            print_notes(&stored);
             Ok(())
         }
     }
 }
 
-fn confirm(preview: &PolicyPreview, action: &str) -> Result<(), Failure> {
-    match preview.adds_loss {
-        true => Err(Failure::refused(&format!(
-            "this change loses data, so nothing was {action}; repeat the command with --yes"
-        ))),
-        false => Ok(()),
+fn other_author(stored: &StoredPolicy) -> &'static str {
+    if stored.author == "tenant" {
+        "operator"
+    } else {
+        "tenant"
     }
 }
 
-fn summary(stored: &StoredPolicy) -> [String; 5] {
-    let policy = parsed(&stored.policy);
-    let pairs = |name: &str| {
-        let members = policy[name].as_object().into_iter().flatten();
-        let pair = |(key, value): (&String, &Value)| {
-            format!("{key} {}", value.to_string().trim_matches('"'))
+/// Prints what applies beside a document.
+fn print_notes(stored: &StoredPolicy) {
+    if !stored.other_policy.is_empty() {
+        let (author, policy) = (other_author(stored), &stored.other_policy);
+        out::print_note(&format!("the {author}'s document also applies: {policy}"));
+    }
+    for wait in &stored.waits {
+        out::print_note(&wait.description);
+    }
+}
+
+/// A row for each document, or one for a deleted document whose retention still applies.
+fn summaries(stored: &StoredPolicy) -> Vec<[String; 7]> {
+    let waits = stored.waits.iter().map(|wait| wait.description.as_str());
+    let waits = Vec::from_iter(waits).join("; ");
+    let summary = |author: &str, json: &str| {
+        let policy = parsed(json);
+        let pairs = |name: &str| {
+            let members = policy[name].as_object().into_iter().flatten();
+            let pair = |(key, value): (&String, &Value)| {
+                format!("{key} {}", value.to_string().trim_matches('"'))
+            };
+            Vec::from_iter(members.map(pair)).join(", ")
         };
-        Vec::from_iter(members.map(pair)).join(", ")
+        [
+            stored.tenant.clone(),
+            pairs("retention"),
+            policy["rules"].as_array().map_or(0, Vec::len).to_string(),
+            pairs("limits"),
+            rfc3339(stored.updated_at_ms),
+            author.to_owned(),
+            waits.clone(),
+        ]
     };
-    let rules = policy["rules"].as_array().map_or(0, Vec::len).to_string();
-    [
-        stored.tenant.clone(),
-        pairs("retention"),
-        rules,
-        pairs("limits"),
-        rfc3339(stored.updated_at_ms),
-    ]
-}
-
-fn show(preview: &PolicyPreview) -> Result<(), Failure> {
-    for rule in &preview.rules {
-        out::data(&format!(
-            "rule \"{}\": matches {} and drops {} of the {} events of the last 24 hours\n",
-            text::plain(&rule.name),
-            rule.matched,
-            rule.dropped,
-            preview.events
-        ))?;
-    }
-    for one in &preview.retention {
-        out::data(&format!(
-            "retention of {} in {}: {} deletes up to {} stored events\n",
-            one.event_type, one.tenant, one.retention, one.events
-        ))?;
-    }
-    Ok(())
+    let has_other = !stored.other_policy.is_empty();
+    let own = (stored.version > 0 || !has_other).then(|| summary(&stored.author, &stored.policy));
+    let other = has_other.then(|| summary(other_author(stored), &stored.other_policy));
+    own.into_iter().chain(other).collect()
 }

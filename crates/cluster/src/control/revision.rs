@@ -28,6 +28,8 @@ pub const OBJECTS_REVISION: u32 = 2;
 pub const NUMBERED_IDS_REVISION: u32 = 2;
 /// The minimum that deleting a person or an import needs: an older committer would delete an actor.
 pub const SELECTIONS_REVISION: u32 = 2;
+/// The minimum that a shorter retention needs: an older committer would apply it without the wait.
+pub const WAITS_REVISION: u32 = 6;
 /// The minimum that the pointers of tables need.
 pub const TABLES_REVISION: u32 = 3;
 /// The minimum that retention without a lake needs: older nodes would look for the deleted events.

@@ -21,7 +21,7 @@ impl PolicyService for Api {
         request: Request<proto::GetPolicyRequest>,
     ) -> Result<Response<proto::StoredPolicy>, Status> {
         let (caller, request) = split(request);
-        respond(Box::pin(self.0.get_policy(&caller, request.defaults)).await)
+        respond(Box::pin(self.0.get_policy(&caller, request)).await)
     }
 
     async fn apply_policy(
@@ -45,7 +45,7 @@ impl PolicyService for Api {
         request: Request<proto::GetPolicyRequest>,
     ) -> Result<Response<proto::StoredPolicy>, Status> {
         let (caller, request) = split(request);
-        respond(Box::pin(self.0.delete_policy(&caller, request.defaults)).await)
+        respond(Box::pin(self.0.delete_policy(&caller, request)).await)
     }
 
     async fn get_usage(

@@ -30,8 +30,9 @@ impl Work {
         if self.maintenance.retention_interval.is_some() {
             // A policy that lengthens a retention stops a run that is under way.
             let view = self.control.fresh().await.map_err(Failed::Control)?;
+            let is_first = job.run.started_us.is_none();
             let now_us = *job.run.started_us.get_or_insert_with(now_us);
-            let filter = too_old(&view, &self.maintenance.retention, now_us)?;
+            let filter = too_old(&view, &self.maintenance.retention, now_us, is_first)?;
             if filter != job.run.filter {
                 (job.run.filter, job.run.progress) = (filter, Progress::default());
             }

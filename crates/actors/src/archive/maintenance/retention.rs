@@ -12,6 +12,7 @@ pub(super) fn too_old(
     view: &ControlView,
     settings: &Settings,
     now_us: i64,
+    logs_waits: bool,
 ) -> Result<Option<DeleteFilter>, serde_json::Error> {
     let mut policies = BTreeMap::<_, Stored>::new();
     for (tenant, object) in view.objects.all().filter(|(_, object)| object.kind == KIND) {
@@ -20,8 +21,9 @@ pub(super) fn too_old(
         } else {
             tenant
         };
-        policies.insert(tenant, serde_json::from_slice(&object.value)?);
+        policies.insert(tenant, Stored::read(&object.value, object.version)?);
     }
+    let now_ms = now_us / 1_000;
     let defaults = policies.remove(ALL_TENANTS);
     let (mut of_tenants, mut of_types) = (BTreeMap::new(), BTreeMap::new());
     let named = policies
@@ -30,7 +32,11 @@ pub(super) fn too_old(
         .chain(settings.tenants.keys().map(String::as_str));
     for tenant in named.chain([ALL_TENANTS]) {
         let layers = Layers::new(tenant, policies.get(tenant), defaults.as_ref(), settings);
-        let ends = EVENT_TYPES.map(|(kind, name)| (name, layers.kept(kind).end_us(now_us)));
+        for wait in layers.waits(now_ms).iter().filter(|_| logs_waits) {
+            tracing::warn!(tenant, "{}", wait.description);
+        }
+        let end = |kind| layers.kept_at(kind, now_ms).end_us(now_us);
+        let ends = EVENT_TYPES.map(|(kind, name)| (name, end(kind)));
         let of_all = ends.iter().map(|(_, end)| *end).min().flatten();
         let later = ends.into_iter().filter(|(_, end)| *end > of_all);
         let later =

@@ -2,12 +2,12 @@
 
 use axum::extract::State;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use watershed_policy::Policy;
 use watershed_schema::proto::{
-    self, GetPolicyRequest, LargestResponse, PolicyPreview, PolicyRequest, UsageRequest,
-    UsageResponse,
+    self, GetPolicyRequest, LargestResponse, PolicyPreview, PolicyRequest, RetentionWait,
+    UsageRequest, UsageResponse,
 };
 use watershed_service::Refusal;
 
@@ -55,11 +55,36 @@ struct StoredPolicy {
     tenant: String,
     version: u64,
     updated_at_ms: i64,
+    /// The writer of `policy`: `operator` or `tenant`.
+    author: String,
     #[schemars(with = "Policy")]
     policy: Map<String, Value>,
     /// With those of the defaults and the settings. It has no rules.
     #[schemars(with = "Policy")]
     effective: Map<String, Value>,
+    /// The other author's document, which applies too.
+    #[schemars(with = "Option<Policy>")]
+    other_policy: Option<Map<String, Value>>,
+    /// The parts of the effective retention that do not apply yet.
+    waits: Vec<RetentionWait>,
+}
+
+/// The options of a change and its preview.
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+#[expect(
+    clippy::struct_excessive_bools,
+    reason = "independent parameters of a URL"
+)]
+struct ChangeOptions {
+    /// The defaults of all tenants, instead of the tenant's policy.
+    defaults: bool,
+    /// The tenant's own document, although the key is an admin of all tenants.
+    as_tenant: bool,
+    /// Ends the wait of a retention that a restore has shortened.
+    confirm_restore: bool,
+    /// For a preview: runs no query, so that it has no counts.
+    changes_only: bool,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -75,15 +100,21 @@ impl From<proto::StoredPolicy> for StoredPolicy {
             updated_at_ms: stored.updated_at_ms,
             policy: serde_json::from_str(&stored.policy).unwrap_or_default(),
             effective: serde_json::from_str(&stored.effective).unwrap_or_default(),
+            author: stored.author,
+            other_policy: serde_json::from_str(&stored.other_policy).ok(),
+            waits: stored.waits,
         }
     }
 }
 
-fn request(which: GetPolicyRequest, file: &Document<Policy>) -> Result<PolicyRequest, Refusal> {
+fn request(which: ChangeOptions, file: &Document<Policy>) -> Result<PolicyRequest, Refusal> {
     let file = watershed_panels::text_of(&file.0).map_err(|error| Refusal::Invalid(error.0))?;
     Ok(PolicyRequest {
         file,
         defaults: which.defaults,
+        as_tenant: which.as_tenant,
+        confirm_restore: which.confirm_restore,
+        changes_only: which.changes_only,
     })
 }
 
@@ -117,15 +148,13 @@ async fn read(
     caller: Authenticated,
     InQuery(which): InQuery<GetPolicyRequest>,
 ) -> Result<Json<StoredPolicy>, ApiError> {
-    Ok(Json(
-        service.get_policy(&caller, which.defaults).await?.into(),
-    ))
+    Ok(Json(service.get_policy(&caller, which).await?.into()))
 }
 
 async fn preview(
     State(Context { service, .. }): State<Context>,
     caller: Authenticated,
-    InQuery(which): InQuery<GetPolicyRequest>,
+    InQuery(which): InQuery<ChangeOptions>,
     file: Document<Policy>,
 ) -> Result<Json<PolicyPreview>, ApiError> {
     Ok(Json(
@@ -136,7 +165,7 @@ async fn preview(
 async fn apply(
     State(Context { service, .. }): State<Context>,
     caller: Authenticated,
-    InQuery(which): InQuery<GetPolicyRequest>,
+    InQuery(which): InQuery<ChangeOptions>,
     file: Document<Policy>,
 ) -> Result<Json<StoredPolicy>, ApiError> {
     Ok(Json(
@@ -152,7 +181,7 @@ async fn delete(
     InQuery(which): InQuery<GetPolicyRequest>,
 ) -> Result<Json<StoredPolicy>, ApiError> {
     Ok(Json(
-        Box::pin(service.delete_policy(&caller, which.defaults))
+        Box::pin(service.delete_policy(&caller, which))
             .await?
             .into(),
     ))
