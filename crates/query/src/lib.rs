@@ -74,7 +74,10 @@ pub use progress::Progress;
 pub use runtime::disk::{SpillSettings, SpillUsage};
 pub use runtime::threads::{request_threads, set_query_niceness};
 pub use runtime::width::of_batch as batch_bytes;
-pub use search_text::{SearchTerm, TEMPLATE_FIELD, search_condition, search_field, search_terms};
+pub use search_text::{
+    SearchPurpose, SearchTerm, TEMPLATE_FIELD, search_condition, search_field, search_purpose,
+    search_terms,
+};
 pub use series_cache::MetricSettings;
 pub use sql::{Description, Encoder, Param, ParquetWriter, Rows, SqlQuery};
 pub use usage::UsageSource;

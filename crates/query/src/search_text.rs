@@ -6,6 +6,7 @@
 mod condition;
 mod field;
 mod parse;
+mod purpose;
 
 use std::collections::BTreeMap;
 
@@ -17,6 +18,7 @@ use crate::QueryError;
 use field::Field;
 pub use field::TEMPLATE_FIELD;
 use parse::{Node, Text};
+pub use purpose::{SearchPurpose, search_purpose};
 
 /// The name of the SQL function.
 pub(crate) const FUNCTION: &str = "search";

@@ -1,0 +1,73 @@
+//! The texts that a search looks for, and the forms in which it selects more than its author expects.
+
+use std::collections::BTreeMap;
+
+use watershed_schema::Column;
+
+use super::field::{canonical, is_message};
+use super::parse::{Node, Term};
+use crate::QueryError;
+
+/// The properties of a search that matter before its rows are deleted.
+#[derive(Clone, Debug, Default)]
+pub struct SearchPurpose {
+    /// The words and phrases that it wants in any column or in a message. Of those that must occur
+    /// together, only the longest.
+    pub texts: Vec<String>,
+    /// Whether it has `""`, as an empty variable of a shell leaves it.
+    pub has_empty_phrase: bool,
+    /// Whether it only excludes, and free text among that, as a token that begins with `-` does.
+    pub only_excludes_text: bool,
+}
+
+/// Describes a search.
+///
+/// # Errors
+/// When it is not valid.
+pub fn search_purpose(text: &str) -> Result<SearchPurpose, QueryError> {
+    super::read(text, &BTreeMap::new(), |node| {
+        super::condition::of(&node)?;
+        let terms = terms(&node, false);
+        Ok(SearchPurpose {
+            texts: texts(&node, false),
+            has_empty_phrase: terms.iter().any(|(term, _)| term.value.raw.is_empty()),
+            only_excludes_text: terms.iter().all(|(_, is_negated)| *is_negated)
+                && terms.iter().any(|(term, _)| term.field.is_none()),
+        })
+    })
+}
+
+/// All terms, and whether each is negated.
+fn terms<'a>(node: &'a Node<'a>, is_negated: bool) -> Vec<(&'a Term<'a>, bool)> {
+    match node {
+        Node::Any(nodes) | Node::All(nodes) => {
+            (nodes.iter().flat_map(|node| terms(node, is_negated))).collect()
+        }
+        Node::Not(node) => terms(node, !is_negated),
+        Node::Bracket(node) => terms(node, is_negated),
+        Node::Term(term) => vec![(term, is_negated)],
+    }
+}
+
+fn texts(node: &Node<'_>, is_negated: bool) -> Vec<String> {
+    let of = |node| texts(node, is_negated);
+    match node {
+        Node::Any(nodes) => nodes.iter().flat_map(of).collect(),
+        Node::All(nodes) => (nodes.iter().map(of))
+            .max_by_key(|texts| texts.iter().map(String::len).min())
+            .unwrap_or_default(),
+        Node::Not(node) => texts(node, !is_negated),
+        Node::Bracket(node) => of(node),
+        Node::Term(term) => {
+            let is_text = term.field.map(|name| name.read()).is_none_or(|name| {
+                let messages = [Column::LogMessage, Column::ErrorMessage].map(Column::name);
+                is_message(&name) || messages.contains(&canonical(&name).as_str())
+            });
+            let text = term.value.read();
+            let parts = text.split(|character| character == '*' && !term.value.is_quoted);
+            let longest = parts.max_by_key(|part| part.len());
+            let wanted = longest.filter(|part| is_text && !is_negated && !part.is_empty());
+            wanted.map(str::to_owned).into_iter().collect()
+        }
+    }
+}
