@@ -119,7 +119,7 @@ impl Policies {
     }
 
     pub(crate) fn has_rules(&self) -> bool {
-        (self.0.iter().flatten()).any(|one| !one.stored.policy.rules.is_empty())
+        (self.0.iter().flatten()).any(|one| one.stored.rules().next().is_some())
     }
 
     /// Compiles the rules, unless an earlier request has.
