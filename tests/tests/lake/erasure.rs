@@ -75,7 +75,9 @@ async fn no_file_of_a_quiet_lake_keeps_deleted_rows() {
     let merged = "compacted-01990000-0000-7000-8000-000000000000-0.parquet";
     let name = staged.file_name().unwrap().to_str().unwrap();
     let deposed = name.replace(".parquet", "0.parquet");
-    for orphan in [merged, &format!("{merged}#1"), &deposed] {
+    let [settled, earlier] =
+        ["settled-v2", "settled"].map(|kind| merged.replace("compacted", kind));
+    for orphan in [merged, &format!("{merged}#1"), &deposed, &settled, &earlier] {
         std::fs::copy(&staged, staged.with_file_name(orphan)).unwrap();
     }
     node.compact().await;

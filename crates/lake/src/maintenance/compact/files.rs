@@ -17,28 +17,45 @@ use crate::storage::Files;
 
 /// The prefix of a settled file's name, which is the only record of its grade.
 pub(crate) const SETTLED: &str = "settled";
-/// The prefix with the version of the layout.
-const SETTLED_NOW: &str = "settled-v2";
+/// Follows that prefix since release 0.1.3: the version of the layout.
+const LAYOUT: &str = "v2-";
+
+/// The name of a file that maintenance has written: `KIND-UUID-N.parquet`, or with the layout after the kind.
+pub(crate) struct Name<'a> {
+    pub(crate) kind: &'a str,
+    has_layout: bool,
+    /// From the UUID of the round on.
+    pub(crate) rest: &'a str,
+}
+
+impl<'a> Name<'a> {
+    pub(crate) fn of(path: &'a str) -> Self {
+        let name = path.rsplit('/').next().unwrap_or(path);
+        let (kind, rest) = name.split_once('-').unwrap_or_default();
+        Self {
+            kind,
+            has_layout: rest.starts_with(LAYOUT),
+            rest: rest.strip_prefix(LAYOUT).unwrap_or(rest),
+        }
+    }
+}
 
 /// The grade of a data file.
 pub(crate) fn grade_of(path: &str) -> Grade {
-    let name = path.rsplit('/').next().unwrap_or(path);
-    match name.split_once('-') {
-        Some((SETTLED, _)) => Grade::Settled,
+    match Name::of(path).kind {
+        SETTLED => Grade::Settled,
         _ => Grade::Fresh,
     }
 }
 
 /// Whether an earlier release has settled a data file, without slices and derived columns.
 pub(super) fn is_outdated(path: &str) -> bool {
-    let name = path.rsplit('/').next().unwrap_or(path);
-    grade_of(path) == Grade::Settled && !name.starts_with(SETTLED_NOW)
+    grade_of(path) == Grade::Settled && !Name::of(path).has_layout
 }
 
 /// Whether maintenance has written a data file.
 pub(super) fn is_rewritten(path: &str) -> bool {
-    let name = path.rsplit('/').next().unwrap_or(path);
-    matches!(name.split_once('-'), Some((SETTLED | "compacted", _)))
+    matches!(Name::of(path).kind, SETTLED | "compacted")
 }
 
 /// The files that a round has written. Their names contain its UUID.
@@ -124,10 +141,11 @@ pub(crate) struct Names(Written, Grade);
 
 impl FileNameGenerator for Names {
     fn generate_file_name(&self) -> String {
-        let kind = match self.1 {
-            Grade::Fresh => self.0.kind,
-            Grade::Settled => SETTLED_NOW,
+        let (kind, layout) = match self.1 {
+            Grade::Fresh => (self.0.kind, ""),
+            Grade::Settled => (SETTLED, LAYOUT),
         };
-        format!("{kind}-{}-{}.parquet", self.0.round, self.0.paths().len())
+        let (round, count) = (self.0.round, self.0.paths().len());
+        format!("{kind}-{layout}{round}-{count}.parquet")
     }
 }

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 use watershed_schema::{Seq, ShardId};
 
-use crate::maintenance::compact::files::SETTLED;
+use crate::maintenance::compact::files::{Name, SETTLED};
 use crate::storage::{Files, failed};
 use crate::table::{archived_below, watermark_of};
 use crate::{LakeError, Watermark};
@@ -46,8 +46,9 @@ impl Abandoned {
 
 /// Merged files and manifests have a UUID of version 7; those of other engines are random.
 fn is_of_commit(name: &str) -> bool {
-    let id = match name.split_once('-') {
-        Some(("compacted" | SETTLED | "joined" | "manifest", rest)) => rest,
+    let parts = Name::of(name);
+    let id = match parts.kind {
+        "compacted" | SETTLED | "joined" | "manifest" => parts.rest,
         _ if name.ends_with(".avro") => name,
         _ => return false,
     };
