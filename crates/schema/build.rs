@@ -116,6 +116,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         ".watershed.v1.RuleStatus",
         ".watershed.v1.Alert",
         ".watershed.v1.PeerAnswer",
+        ".watershed.v1.DeletionPreview",
     ]);
     // These messages have the same form in gRPC and in JSON.
     for message in REQUESTS {

@@ -87,6 +87,26 @@ def first_key():
     assert status == 0 and "created key" in output, output
 
 
+def deletion():
+    def delete(arguments, answer=None):
+        session = start(f"lake delete --tenant default {arguments}")
+        if arguments == "--text -":
+            session.expect_exact("enter the text:")
+            session.send("no such text\r")
+        session.expect_exact(" rows would be deleted")
+        if answer is not None:
+            session.expect_exact("[y/N] ")
+            session.send(answer)
+        output = session.read()
+        return session.wait(), output
+
+    assert delete("", "\r")[0] == 1
+    assert delete("--text -", "n\r")[0] == 1
+    assert delete("--actor absent --yes")[0] == 0
+    status, output = delete("", "y\r")
+    assert status == 0 and "100 rows removed" in output, output
+
+
 def no_question():
     """Its further arguments are those of `keys create`."""
     output = start(f"keys create {' '.join(sys.argv[3:])}").read()

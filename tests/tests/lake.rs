@@ -4,6 +4,7 @@ mod cache;
 mod catalogs;
 mod crash;
 mod dead_letters;
+mod deletion;
 mod erasure;
 mod history;
 mod jobs;

@@ -30,6 +30,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The longest time for which a response or a shutdown waits for the queue.
 const STORE_WAIT: Duration = Duration::from_secs(3);
 
+#[derive(Clone)]
 pub(crate) struct Event {
     name: &'static str,
     at: SystemTime,
@@ -37,6 +38,8 @@ pub(crate) struct Event {
     pub(crate) key_name: Option<String>,
     pub(crate) is_finished: bool,
     failure: Option<String>,
+    /// Whether the reason of a failure may quote a secret.
+    pub(crate) hides_reason: bool,
     data: Map<String, Value>,
 }
 
@@ -49,6 +52,7 @@ impl Event {
             key_name: None,
             is_finished: false,
             failure: None,
+            hides_reason: false,
             data: Map::from_iter([("client".to_owned(), json!(client))]),
         }
     }
@@ -63,8 +67,23 @@ impl Event {
         self.data.insert(name.to_owned(), value);
     }
 
+    /// The event `name` for the start of a long call, whose end a crash may leave unrecorded. This
+    /// event then follows it in time.
+    pub(crate) fn start(&mut self, name: &'static str) -> Self {
+        let start = Self {
+            name,
+            is_finished: true,
+            ..self.clone()
+        };
+        self.at = SystemTime::now().max(self.at + Duration::from_micros(1));
+        start
+    }
+
     pub(crate) fn fail(&mut self, reason: &str) {
-        self.failure = Some(shortened(reason));
+        self.failure = Some(match self.hides_reason {
+            true => "the reason is not recorded, because it may quote a secret".to_owned(),
+            false => shortened(reason),
+        });
     }
 
     fn outcome(&self) -> &'static str {

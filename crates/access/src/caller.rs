@@ -232,6 +232,24 @@ impl Caller {
         }
     }
 
+    /// Keeps the reason of a failure out of the call's audit event, because the request has a secret.
+    pub fn audit_no_reason(&self) {
+        if let Some(event) = self.event.lock().as_mut() {
+            event.hides_reason = true;
+        }
+    }
+
+    /// Records the call so far as the event `name`, and waits briefly until that is stored.
+    pub async fn audit_start(&self, name: &'static str) {
+        let start = self.event.lock().as_mut().map(|event| event.start(name));
+        match start {
+            Some(start) if self.has_key() => self.audit.record(&start),
+            Some(start) => start.log(),
+            None => return,
+        }
+        self.audit.stored().await;
+    }
+
     /// Marks the call's audit event as failed, for errors that are reported inside a response.
     pub fn audit_failure<'a>(&self, reasons: impl IntoIterator<Item = &'a String>) {
         if let Some(reason) = reasons.into_iter().find(|reason| !reason.is_empty())

@@ -43,6 +43,7 @@ use crate::{Settings, StartError};
 
 pub use committer::MaintenanceError;
 pub use error::ArchiveError;
+pub use maintenance::DELETION_CANCELLED;
 pub(crate) use reconcile::replace_lost_shards;
 
 use check::LakeCheck;
@@ -80,7 +81,7 @@ pub(crate) enum ArchiverMessage {
     /// Delete these dead letters.
     Purge(Vec<String>, RpcReplyPort<Result<Vec<Purged>, ArchiveError>>),
     /// Remove rows from dead letters. It runs after any replay in progress, so no row returns.
-    Forget(PeerDeleteFilter, RpcReplyPort<Vec<UpkeepStep>>),
+    Forget(Arc<PeerDeleteFilter>, RpcReplyPort<Vec<UpkeepStep>>),
 }
 
 impl ractor::Message for ArchiverMessage {}
@@ -140,19 +141,25 @@ impl Actor for ArchiverActor {
         myself: ActorRef<ArchiverMessage>,
         archiver: Archiver,
     ) -> Result<Archiver, ActorProcessingErr> {
-        drop(myself.send_interval(TICK, || ArchiverMessage::Tick));
+        drop(myself.send_after(TICK, || ArchiverMessage::Tick));
         Ok(archiver)
     }
 
     async fn handle(
         &self,
-        _: ActorRef<ArchiverMessage>,
+        myself: ActorRef<ArchiverMessage>,
         message: ArchiverMessage,
         archiver: &mut Archiver,
     ) -> Result<(), ActorProcessingErr> {
         watershed_supervision::inject("archiver");
         match message {
-            ArchiverMessage::Tick => archiver.tick().await,
+            ArchiverMessage::Tick => {
+                // Only one waits, or slow rounds would put requests behind ever more of them.
+                drop(myself.send_after(TICK, || ArchiverMessage::Tick));
+                if Instant::now() >= archiver.retry_at || archiver.maintenance.is_requested() {
+                    archiver.round(false).await;
+                }
+            }
             ArchiverMessage::Flush(reply) => {
                 let done = archiver.round(true).await;
                 drop(reply.send(done));
@@ -182,12 +189,6 @@ impl Actor for ArchiverActor {
 }
 
 impl Archiver {
-    async fn tick(&mut self) {
-        if Instant::now() >= self.retry_at || self.maintenance.is_requested() {
-            self.round(false).await;
-        }
-    }
-
     /// Returns whether the round finished.
     async fn round(&mut self, everything: bool) -> bool {
         let result = Box::pin(self.try_round(everything)).await;

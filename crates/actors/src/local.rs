@@ -10,6 +10,7 @@ use watershed_usage::{Meter, MeterId};
 
 use crate::rates::Rates;
 use crate::replica::Replica;
+use crate::rule_tasks::RuleTasks;
 use crate::{Backlog, Budget};
 
 /// The open replicas and the budgets that they share. Cheap to clone.
@@ -23,6 +24,7 @@ struct Inner {
     rates: Rates,
     meter: Meter,
     open: RwLock<Open>,
+    rule_tasks: RuleTasks,
 }
 
 #[derive(Default)]
@@ -41,6 +43,7 @@ impl Local {
             rates: Rates::new(),
             meter: Meter::new(MeterId::drawn(uuid::Uuid::now_v7().as_u64_pair().1)),
             open: RwLock::default(),
+            rule_tasks: RuleTasks::default(),
         }))
     }
 
@@ -62,6 +65,10 @@ impl Local {
 
     pub(crate) fn meter(&self) -> &Meter {
         &self.0.meter
+    }
+
+    pub(crate) fn rule_tasks(&self) -> &RuleTasks {
+        &self.0.rule_tasks
     }
 
     pub(crate) fn begin_stop(&self) {

@@ -180,6 +180,12 @@ impl Replica {
         (status.leader == Some(self.me)).then_some(status.term)
     }
 
+    /// A position before which no id is remembered.
+    pub(crate) fn remembers_from(&self) -> Seq {
+        let state = self.committed.state();
+        state.dedupe.start().unwrap_or(state.positions.tail())
+    }
+
     /// Whether this node leads the shard and a quorum has confirmed that recently.
     pub(crate) fn is_live_leader(&self) -> bool {
         self.group.live_leader() == Some(self.me)

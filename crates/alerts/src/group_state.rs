@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use regex::Regex;
 use serde::{Deserialize, Serialize};
 use watershed_panels::{Labels, is_default, term};
 use watershed_schema::DeletedRows;
@@ -225,14 +226,25 @@ impl GroupState {
         has_changed
     }
 
-    /// Removes what the state quotes of deleted rows. The labels of an alert stay until it is
-    /// evaluated again and its destinations know of its end.
-    pub fn erase(&mut self, rows: &DeletedRows) {
-        let ids = rows.keys();
+    /// Removes what the state quotes of deleted rows, and what matches the regular expression `text`
+    /// unless that is empty. The labels of an alert stay until it is evaluated again and its
+    /// destinations know of its end.
+    pub fn erase(&mut self, rows: &DeletedRows, text: &str) {
+        let (ids, text) = (
+            rows.keys(),
+            Regex::new(text).ok().filter(|_| !text.is_empty()),
+        );
         let is_named = |alert: &Alert| {
             let is_deleted = |value| ids.iter().any(|(_, ids)| ids.contains(value));
-            *rows == DeletedRows::All || alert.labels.values().any(is_deleted)
+            let pairs = alert.labels.iter().chain(&alert.annotations);
+            let mut texts = pairs.flat_map(<[&String; 2]>::from).chain([&alert.events]);
+            *rows == DeletedRows::All
+                || alert.labels.values().any(is_deleted)
+                || (text.as_ref()).is_some_and(|text| texts.any(|own| text.is_match(own)))
         };
+        if let Some(text) = &text {
+            self.mask_reasons(text);
+        }
         let problems = self
             .rules
             .extract_if(.., |key, _| Self::is_of_problems(key));
@@ -251,5 +263,19 @@ impl GroupState {
             change.is_end() || !change.alert.as_ref().is_some_and(is_erased)
         });
         self.held_ms = 0;
+    }
+
+    /// The reason of a failure may quote an event.
+    fn mask_reasons(&mut self, text: &Regex) {
+        let mask = |reason: &mut String| *reason = text.replace_all(reason, "***").into_owned();
+        for (key, rule) in &mut self.rules {
+            let reasons = [&mut rule.error, &mut rule.waiting, &mut rule.warning];
+            reasons.into_iter().for_each(mask);
+            if Self::is_of_problems(key) {
+                let alerts = rule.alerts.iter_mut().chain(&mut rule.resolved);
+                (alerts.flat_map(|alert| alert.annotations.values_mut())).for_each(mask);
+            }
+        }
+        (self.outbox.iter_mut()).for_each(|change| mask(&mut change.reason));
     }
 }

@@ -431,7 +431,10 @@ fn deletion_ends_only_the_alerts_that_no_longer_match() {
     let rule = rule("alert: A, sql: x, keep_firing_for: 1h").unwrap();
     let mut group = GroupState::default();
     step(&mut group, &rule, 1, &["1", "ann", "bob"]);
-    group.erase(&DeletedRows::Actors(["1", "ann"].map(str::to_owned).into()));
+    group.erase(
+        &DeletedRows::Actors(["1", "ann"].map(str::to_owned).into()),
+        "",
+    );
     assert_eq!(group.outbox.len(), 1);
     let state = step(&mut group, &rule, 2, &["1"]);
     let seen = state.alerts.iter().chain(&state.resolved);

@@ -1,6 +1,6 @@
 //! The deletion of rows.
 
-use watershed_schema::proto;
+use watershed_schema::proto::{self, deletion_request::Rows as Request};
 
 use crate::{Client, Error};
 
@@ -31,12 +31,15 @@ pub enum Deletion<'a> {
         /// The last.
         to_us: i64,
     },
-}
-
-enum Request {
-    One(proto::DeleteRowsRequest),
-    Many(proto::DeleteManyRequest),
-    Matching(proto::DeleteMatchingRequest),
+    /// The rows that have a text in any column, also escaped in JSON or percent-encoded.
+    Text {
+        /// Taken literally.
+        text: &'a str,
+        /// The first `timestamp`, in microseconds since the Unix epoch.
+        from_us: Option<i64>,
+        /// The last.
+        to_us: Option<i64>,
+    },
 }
 
 impl Deletion<'_> {
@@ -71,6 +74,18 @@ impl Deletion<'_> {
                     to_us,
                 }));
             }
+            Self::Text {
+                text,
+                from_us,
+                to_us,
+            } => {
+                let text = text.to_owned();
+                return Ok(Request::Text(proto::DeleteTextRequest {
+                    text,
+                    from_us,
+                    to_us,
+                }));
+            }
             Self::Person(id) => ("person", &mut request.person, id),
             Self::Actor(id) => ("actor", &mut request.actor, id),
             Self::Import(id) => ("import", &mut request.import, id),
@@ -81,6 +96,11 @@ impl Deletion<'_> {
         }
         id.clone_into(field);
         Ok(Request::One(request))
+    }
+
+    fn whole_request(self, confirmed: bool) -> Result<proto::DeletionRequest, Error> {
+        let rows = Some(self.request()?);
+        Ok(proto::DeletionRequest { rows, confirmed })
     }
 }
 
@@ -98,7 +118,48 @@ impl Client {
             (Request::One(request), _) => service.delete(request).await,
             (Request::Matching(request), _) => service.delete_matching(request).await,
             (Request::Many(request), _) => service.delete_many(request).await,
+            (Request::Text(_), _) => service.run_deletion(rows.whole_request(false)?).await,
         };
+        Ok(done?.into_inner().steps)
+    }
+
+    /// Like [`Client::delete`], and also for a search whose preview has `needs_confirmation`.
+    ///
+    /// # Errors
+    /// As [`Client::delete`].
+    pub async fn delete_confirmed(
+        &self,
+        rows: Deletion<'_>,
+    ) -> Result<Vec<proto::UpkeepStep>, Error> {
+        let done = self
+            .lake_service()
+            .run_deletion(rows.whole_request(true)?)
+            .await;
+        Ok(done?.into_inner().steps)
+    }
+
+    /// Describes the rows that [`Client::delete`] would delete.
+    ///
+    /// # Errors
+    /// [`Error::Status`], also for an empty id, and from a node before release 0.1.4.
+    pub async fn preview_deletion(
+        &self,
+        rows: Deletion<'_>,
+    ) -> Result<proto::DeletionPreview, Error> {
+        let preview = self
+            .lake_service()
+            .preview_deletion(rows.whole_request(false)?)
+            .await;
+        Ok(preview?.into_inner())
+    }
+
+    /// Ends one of [`Client::deletions`], and returns what it had removed. Those rows do not come back.
+    ///
+    /// # Errors
+    /// [`Error::Status`], also if the deletion has ended.
+    pub async fn cancel_deletion(&self, id: &str) -> Result<Vec<proto::UpkeepStep>, Error> {
+        let request = proto::CancelDeletionRequest { id: id.to_owned() };
+        let done = self.lake_service().cancel_deletion(request).await;
         Ok(done?.into_inner().steps)
     }
 
@@ -129,6 +190,13 @@ impl Client {
             Request::One(request) => service.count_rows_to_delete(request).await,
             Request::Matching(request) => service.count_matching(request).await,
             Request::Many(request) => service.count_many_to_delete(request).await,
+            Request::Text(_) => {
+                return Ok(self
+                    .preview_deletion(rows)
+                    .await?
+                    .counts
+                    .unwrap_or_default());
+            }
         };
         Ok(counts?.into_inner())
     }

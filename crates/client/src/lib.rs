@@ -85,11 +85,11 @@ pub use watershed_schema::proto::{
 pub use watershed_schema::proto::{
     DeleteSourceMapsRequest, SourceMapFile, StoredSourceMap, UploadSourceMapsRequest,
 };
+pub use watershed_schema::proto::{DeletionPreview, Loss, LossExample, LossGroup};
 pub use watershed_schema::proto::{
     Largest, LargestResponse, PolicyChange, PolicyPreview, RetentionPreview, RetentionWait,
     RulePreview, StoredPolicy, UsageRequest, UsageResponse, UsageRow,
 };
-pub use watershed_schema::proto::{Loss, LossExample, LossGroup};
 pub use watershed_schema::{self as schema, Column};
 pub use {arrow, bytes, futures, metrics, serde_json, tonic, tracing, tracing_subscriber};
 

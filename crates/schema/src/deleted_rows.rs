@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Column, EventType, Placeholders, proto};
+use crate::{Column, EventType, Placeholders, Row, Value, proto};
 
 /// The start of `workflow_id` in imported rows; the name of the import follows.
 pub(crate) const IMPORT_PREFIX: &str = "import:";
@@ -116,6 +116,16 @@ impl DeletedRows {
                 Column::EventType,
             ],
         }
+    }
+
+    /// Whether a row of a dead letter is selected. One whose ids cannot be read is.
+    #[must_use]
+    pub fn matches_row(&self, position: u64, row: &Row<'_>) -> bool {
+        if let Self::Positions(positions) = self {
+            return positions.contains(&position);
+        }
+        self.matches(|column| row.get(column).ok().flatten().and_then(Value::as_str))
+            || self.keys().iter().any(|(key, _)| row.get(*key).is_err())
     }
 
     /// Whether the row with these texts is selected. Texts show no position.

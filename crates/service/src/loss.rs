@@ -1,41 +1,77 @@
 //! The preview of a deletion, a rule or a retention: the stored rows that it concerns.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
-use serde::Deserialize;
+use arrow::array::{Array as _, AsArray as _, RecordBatch};
+use arrow::datatypes::Int64Type;
+use futures::TryStreamExt as _;
 use watershed_access::{Caller, Refusal};
-use watershed_reports::Reader;
+use watershed_query::{Param, SqlQuery};
+use watershed_reports::time;
 use watershed_schema::TenantId;
 use watershed_schema::proto::{Loss, LossExample, LossGroup};
+use watershed_traces::literal;
 
 use crate::Service;
 use crate::failure::Failures;
 
 const GROUPS_MAX: usize = 20;
+/// The rows of further groups are only in the totals.
+const COUNTED_GROUPS_MAX: usize = 10_000;
 const EXAMPLES_MAX: usize = 5;
 /// The examples that are errors, if there are other rows too.
 const ERROR_EXAMPLES_MAX: usize = 2;
+const TEXT_CHARS_MAX: usize = 200;
 
-const KIND: &str = "event_type, left(coalesce(service_name, ''), 200) AS service";
-const TEXT: &str =
-    "left(coalesce(log_message, error_message, metric_name, event_name, http_url, ''), 200)";
-
-#[derive(Deserialize)]
-struct Group {
-    event_type: String,
-    service: String,
-    events: u64,
-    errors: u64,
-    all_events: u64,
-    all_errors: u64,
+/// Rows of a tenant. Those that meet the condition are candidates, among which a test decides.
+#[derive(Default)]
+pub(crate) struct Candidates<'a> {
+    /// SQL, with `$1`, `$2`, …
+    pub(crate) condition: &'a str,
+    pub(crate) params: &'a [&'a str],
+    /// The columns of text that the test reads.
+    pub(crate) columns: &'a [&'a str],
+    /// A regular expression for a secret, which the result must not show.
+    pub(crate) secret: Option<&'a str>,
 }
 
-#[derive(Deserialize)]
-struct Example {
-    timestamp_us: i64,
-    event_type: String,
-    service: String,
-    example: String,
+/// A row of a result: one candidate, or several that have the same texts.
+#[derive(Clone, Copy)]
+pub(crate) struct Texts<'a>(&'a RecordBatch, usize);
+
+impl<'a> Texts<'a> {
+    pub(crate) fn get(self, name: &str) -> Option<&'a str> {
+        let texts = self.0.column_by_name(name)?.as_string::<i32>();
+        texts.is_valid(self.1).then(|| texts.value(self.1))
+    }
+
+    fn owned(self, name: &str) -> String {
+        self.get(name).unwrap_or_default().to_owned()
+    }
+
+    fn number(self, column: usize) -> i64 {
+        let numbers = self.0.column(column).as_primitive::<Int64Type>();
+        numbers.value(self.1)
+    }
+}
+
+impl Candidates<'_> {
+    fn shown(&self, text: &str) -> String {
+        let text = self.secret.map_or_else(
+            || text.to_owned(),
+            |secret| format!("regexp_replace({text}, {}, '***', 'g')", literal(secret)),
+        );
+        format!("left({text}, {TEXT_CHARS_MAX})")
+    }
+
+    /// The columns by which rows are grouped and tested.
+    fn keys(&self) -> String {
+        let service = self.shown("service_name");
+        let own = self.columns.iter().filter(|name| **name != "event_type");
+        let own = String::from_iter(own.map(|name| format!(", {name}")));
+        format!("event_type, {service} AS service{own}")
+    }
 }
 
 impl Service {
@@ -47,50 +83,122 @@ impl Service {
         tenant: &TenantId,
         condition: &str,
     ) -> Result<Loss, Refusal> {
-        let reader = Reader::new((*self.engine).clone(), tenant.clone());
-        let failed = |error| Failures::of(caller).query(&error);
-        let groups = reader.select::<Group>(format!(
-            "SELECT *, sum(events) OVER () AS all_events, sum(errors) OVER () AS all_errors FROM \
-             (SELECT {KIND}, count(*) AS events, count(CASE WHEN is_error THEN 1 END) AS errors \
-             FROM events WHERE {condition} GROUP BY 1, 2) \
-             ORDER BY events DESC, event_type, service LIMIT {GROUPS_MAX}"
+        let all = Candidates {
+            condition,
+            ..Candidates::default()
+        };
+        Box::pin(self.loss_among(caller, tenant, &all, None, &mut |_, _| {})).await
+    }
+
+    /// The same for the candidates that pass a test, if there is one. `count` gets each of them once.
+    pub(crate) async fn loss_among(
+        &self,
+        caller: &Caller,
+        tenant: &TenantId,
+        candidates: &Candidates<'_>,
+        test: Option<&(dyn Fn(Texts<'_>) -> bool + Sync)>,
+        count: &mut (dyn FnMut(Texts<'_>, u64) + Send),
+    ) -> Result<Loss, Refusal> {
+        let (condition, keys) = (candidates.condition, candidates.keys());
+        let passes = |row: Texts<'_>| test.is_none_or(|test| test(row));
+        let others = candidates
+            .columns
+            .iter()
+            .filter(|name| **name != "event_type");
+        let places = Vec::from_iter((5..7 + others.count()).map(|place| place.to_string()));
+        let sql = format!(
+            "SELECT count(*), count(CASE WHEN is_error THEN 1 END), CAST(min(timestamp) AS BIGINT), \
+             CAST(max(timestamp) AS BIGINT), {keys} FROM events WHERE {condition} GROUP BY {}",
+            places.join(", ")
+        );
+        let (mut loss, mut groups) = (Loss::default(), BTreeMap::<_, (u64, u64)>::new());
+        let (mut first_us, mut last_us) = (i64::MAX, i64::MIN);
+        let mut add_group = |row: Texts<'_>| {
+            if passes(row) {
+                let [rows, errors] = [0, 1].map(|column| row.number(column).unsigned_abs());
+                (loss.rows, loss.errors) = (loss.rows + rows, loss.errors + errors);
+                (first_us, last_us) = (first_us.min(row.number(2)), last_us.max(row.number(3)));
+                let key = (row.owned("event_type"), row.owned("service"));
+                if groups.len() < COUNTED_GROUPS_MAX || groups.contains_key(&key) {
+                    let group = groups.entry(key).or_default();
+                    *group = (group.0 + rows, group.1 + errors);
+                }
+                count(row, rows);
+            }
+            true
+        };
+        (self.each_row(caller, tenant, sql, candidates.params, &mut add_group)).await?;
+        loss.groups = Vec::from_iter(groups.into_iter().map(
+            |((event_type, service), (rows, errors))| LossGroup {
+                event_type,
+                service,
+                rows,
+                errors,
+            },
         ));
-        let mut loss = Loss::default();
-        for group in Box::pin(groups).await.map_err(failed)? {
-            (loss.rows, loss.errors) = (group.all_events, group.all_errors);
-            loss.groups.push(LossGroup {
-                event_type: group.event_type,
-                service: group.service,
-                rows: group.events,
-                errors: group.errors,
-            });
-        }
+        loss.groups.sort_by_key(|group| Reverse(group.rows));
+        loss.groups.truncate(GROUPS_MAX);
+
+        let text = candidates
+            .shown("coalesce(log_message, error_message, metric_name, event_name, http_url)");
         for (is_error, rows) in [(true, loss.errors), (false, loss.rows - loss.errors)] {
-            let limit = if is_error && loss.errors < loss.rows {
-                ERROR_EXAMPLES_MAX
-            } else {
-                EXAMPLES_MAX - loss.examples.len()
+            let wanted = match is_error && loss.errors < loss.rows {
+                true => ERROR_EXAMPLES_MAX,
+                false => EXAMPLES_MAX - loss.examples.len(),
             };
             // A scan ends at its limit, so that is no more than the rows that it can find.
-            let limit = rows.min(limit as u64);
-            if limit == 0 {
+            let mut left = rows.min(wanted as u64);
+            if left == 0 {
                 continue;
             }
-            let examples = reader.select::<Example>(format!(
-                "SELECT CAST(timestamp AS BIGINT) AS timestamp_us, {KIND}, {TEXT} AS example FROM events \
-                 WHERE ({condition}) AND is_error = {is_error} LIMIT {limit}"
-            ));
-            for example in Box::pin(examples).await.map_err(failed)? {
-                loss.examples.push(LossExample {
-                    timestamp_us: example.timestamp_us,
-                    event_type: example.event_type,
-                    service: example.service,
-                    is_error,
-                    text: example.example,
-                });
-            }
+            let sql = format!(
+                "SELECT CAST(timestamp AS BIGINT), {text} AS example, {keys} FROM events WHERE ({condition}) \
+                 AND is_error = {is_error} AND timestamp >= '{}' AND timestamp <= '{}' {}",
+                time(first_us),
+                time(last_us),
+                test.map_or_else(|| format!("LIMIT {left}"), |_| String::new()),
+            );
+            let mut add_example = |row: Texts<'_>| {
+                if passes(row) {
+                    left -= 1;
+                    loss.examples.push(LossExample {
+                        timestamp_us: row.number(0),
+                        event_type: row.owned("event_type"),
+                        service: row.owned("service"),
+                        is_error,
+                        text: row.owned("example"),
+                    });
+                }
+                left > 0
+            };
+            (self.each_row(caller, tenant, sql, candidates.params, &mut add_example)).await?;
         }
         Ok(loss)
+    }
+
+    /// Passes the rows of a statement to `take` for as long as that returns `true`.
+    async fn each_row(
+        &self,
+        caller: &Caller,
+        tenant: &TenantId,
+        sql: String,
+        params: &[&str],
+        take: &mut (dyn FnMut(Texts<'_>) -> bool + Send),
+    ) -> Result<(), Refusal> {
+        let query = SqlQuery {
+            tenant: tenant.clone(),
+            sql,
+            params: Vec::from_iter(params.iter().map(|text| Param::Text((*text).to_owned()))),
+            deadline: None,
+        };
+        let failed = |error| Failures::of(caller).query(&error);
+        let mut batches = (Box::pin(self.engine.rows(query)).await.map_err(failed)?).batches;
+        while let Some(batch) = batches.try_next().await.map_err(failed)? {
+            if !(0..batch.num_rows()).all(|row| take(Texts(&batch, row))) {
+                break;
+            }
+        }
+        Ok(())
     }
 }
 

@@ -40,6 +40,7 @@ async fn events_name_the_caller_and_the_subject() {
         column("event_name || ' ' || actor_id || ' ' || outcome").await,
         [
             "key.created admin_key success",
+            &format!("deletion.started {id} success"),
             &format!("rows.deleted {id} success"),
             "key.revoked admin_key success",
             "node.drained admin_key error",
@@ -57,14 +58,14 @@ async fn events_name_the_caller_and_the_subject() {
         "{data:?}"
     );
     assert!(
-        data[0]["key_id"] == id && data[2]["key_id"] == id,
+        data[0]["key_id"] == id && data[3]["key_id"] == id,
         "{data:?}"
     );
     assert!(
-        data[1]["tenant"] == "acme" && data[1]["actor"] == "u" && data[1]["rows"] == 1,
+        data[1]["tenant"] == "acme" && data[2]["actor"] == "u" && data[2]["rows"] == 1,
         "{data:?}"
     );
-    assert!(data[3]["node"] == 9 && data[5]["count"] == 25, "{data:?}");
+    assert!(data[4]["node"] == 9 && data[6]["count"] == 25, "{data:?}");
 
     assert_eq!(send(&audit).await, Code::PermissionDenied);
     assert_eq!(code(audit.delete_rows(None).await), Code::PermissionDenied);

@@ -64,6 +64,31 @@ async fn person_leaves_states_transitions_and_series() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn deletion_of_a_tenant_waits_for_the_writes_of_its_rules() {
+    let node = Node::start_with("", &[("FAILPOINTS", "alerts::store_delay_ms=return(4000)")]).await;
+    let level = labels(&[("__name__", "level"), ("tank", SECRET)]);
+    write(
+        &node.server.http,
+        &[series(&level, now_ms() - 1000, 0, &[Some(1.0)])],
+    );
+    node.apply(&group(
+        "tanks",
+        &[json!({ "record": "copy", "expr": "level" })],
+    ))
+    .await;
+    // The rule is behind, so its next write has just begun.
+    until("it has recorded", async || {
+        rows_with_secret(&node).await > 1
+    })
+    .await;
+    node.client.delete(Deletion::All).await.unwrap();
+    let deleted_ms = now_ms();
+    node.rule("copy", |rule| rule.evaluated_at_ms > deleted_ms)
+        .await;
+    assert_eq!(rows_with_secret(&node).await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn tenant_is_not_written_again_by_its_rules() {
     let node = node_with_alerts().await;
     let level = labels(&[("__name__", "level"), ("tank", SECRET)]);
@@ -84,6 +109,44 @@ async fn tenant_is_not_written_again_by_its_rules() {
     }
     node.rule("copy", |rule| rule.evaluated_at_ms > deleted_ms)
         .await;
+    assert_eq!(rows_with_secret(&node).await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn text_and_search_leave_alerts_that_keep_firing() {
+    let node = Node::start("").await;
+    let line = |message: &str| json!({ "event_type": "log", "event_name": "line", "log_message": message });
+    let messages = [&format!("key {SECRET}!"), "key of-the-search", "harmless"];
+    send(&node.client, &messages.map(line)).await;
+    let sql = "SELECT DISTINCT log_message FROM events WHERE event_name = 'line'";
+    let rule = json!({ "alert": "Line", "sql": sql, "window": "1h", "keep_firing_for": "1h" });
+    node.apply(&group("lines", &[rule])).await;
+    node.history("Line", 3).await;
+    assert!(rows_with_secret(&node).await > 0);
+
+    let (from_us, to_us) = (None, None);
+    let text = Deletion::Text {
+        text: SECRET,
+        from_us,
+        to_us,
+    };
+    node.client.delete(text).await.unwrap();
+    let search = Deletion::Matching {
+        search: "OF-the-search",
+        from_us: 0,
+        to_us: now_ms() * 1000,
+    };
+    node.client.delete(search).await.unwrap();
+    let (deleted_ms, shown) = (now_ms(), node.get("/v1/rules").body);
+    assert!(
+        !shown.contains(SECRET) && !shown.contains("of-the-search"),
+        "{shown}"
+    );
+    let rule = node
+        .rule("Line", |rule| rule.evaluated_at_ms > deleted_ms)
+        .await;
+    let labels = rule.alerts.iter().map(|alert| &alert.labels["log_message"]);
+    assert_eq!(Vec::from_iter(labels), ["harmless"]);
     assert_eq!(rows_with_secret(&node).await, 0);
 }
 

@@ -43,6 +43,11 @@ fn first_key_that_locks_out_needs_a_yes() {
 }
 
 #[test]
+fn deletion_asks_after_its_preview() {
+    play("deletion");
+}
+
+#[test]
 fn other_keys_and_scripts_are_not_asked() {
     let (admin, ingest) = (
         "an-admin-key-of-the-settings",

@@ -4,9 +4,10 @@ use std::fs;
 
 use arrow::util::pretty::pretty_format_batches;
 use serde_json::{Value, json};
+use watershed_client::Deletion;
 use watershed_tests::number;
 
-use crate::tenants::events::{Stage, TENANT};
+use crate::tenants::events::{SECRET, Stage, TENANT};
 use crate::tenants::world::{ADMIN, World};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -117,4 +118,52 @@ async fn each_tenant_gets_exactly_its_rows_of_a_large_file() {
             );
         }
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn previews_and_deletions_by_text_see_only_their_tenant() {
+    let mut world = World::one_node(&[]).await;
+    world.send_others(Stage::First).await;
+    world.send_own(Stage::First).await;
+    world.archive().await;
+    world.send_others(Stage::Second).await;
+    let admin = world.client(0, &world.create_key("admin", TENANT).await);
+    let count = "SELECT count(*) FROM events";
+    let (own, theirs) = (
+        number(&admin, count).await,
+        number(&world.admin("a"), count).await,
+    );
+    let text = |text| Deletion::Text {
+        text,
+        from_us: None,
+        to_us: None,
+    };
+    let search = Deletion::Matching {
+        search: SECRET,
+        from_us: 0,
+        to_us: 1,
+    };
+    for (deletion, rows) in [
+        (Deletion::All, own),
+        (search, 0),
+        (text(SECRET), 0),
+        (text("e"), own),
+    ] {
+        let preview = admin.preview_deletion(deletion).await.expect("previews");
+        assert!(
+            !format!("{preview:?}").contains(SECRET) && preview.text_left.is_empty(),
+            "{preview:?}"
+        );
+        assert_eq!(preview.loss.expect("is set").rows, rows.unsigned_abs());
+    }
+    for all in [SECRET, "e"] {
+        admin.delete(text(all)).await.expect("deletes");
+    }
+    assert_eq!(
+        (
+            number(&admin, count).await,
+            number(&world.admin("a"), count).await
+        ),
+        (0, theirs)
+    );
 }

@@ -8,36 +8,64 @@ use watershed_alerts::GroupState;
 use watershed_schema::proto::PeerDeleteFilter;
 use watershed_schema::{DeletedRows, TenantId};
 
+use crate::control::ControlHandle;
 use crate::now_us;
 use crate::objects::{ObjectError, ObjectKey, ObjectLog};
 
-/// The time for a group's task to notice its new state, and for its last events to be committed.
-const NOTICE: Duration = Duration::from_secs(1);
+/// Less than the minute after which rules go on if no deletion was stored.
+const STOP_DEADLINE: Duration = Duration::from_secs(45);
 
-/// Before all of a tenant's rows are deleted, stops the rules that would copy them into new rows.
-pub(super) async fn hold(objects: &ObjectLog, rows: &PeerDeleteFilter) -> Result<(), ObjectError> {
+/// The reason why the rules were not stopped.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum NotHeld {
+    #[error(transparent)]
+    State(#[from] ObjectError),
+    #[error("the tenant's alert rules have not finished their writes within {STOP_DEADLINE:?}")]
+    Late,
+}
+
+/// Stops the rules that would copy the rows into new ones, and waits for their last writes.
+pub(super) async fn hold(control: &ControlHandle, rows: &PeerDeleteFilter) -> Result<(), NotHeld> {
+    let is_needed = rows.holds_rules || DeletedRows::of(rows) == DeletedRows::All;
+    let Some(tenant) = TenantId::new(&rows.tenant).ok().filter(|_| is_needed) else {
+        return Ok(());
+    };
     let hold = |state: &mut GroupState| state.held_ms = now_us() / 1000;
-    if DeletedRows::of(rows) == DeletedRows::All && change(objects, rows, hold).await? {
-        tokio::time::sleep(NOTICE).await;
-    }
-    Ok(())
+    let held = change(&ObjectLog::new(control.clone()), rows, hold).await?;
+    let stopped = async {
+        for (group, version) in &held {
+            let tasks = control.route().local.rule_tasks();
+            tasks.acknowledged(&tenant, group, *version).await;
+        }
+    };
+    (tokio::time::timeout(STOP_DEADLINE, stopped).await).map_err(|_elapsed| NotHeld::Late)
+}
+
+/// Lets the rules go on after a deletion that removed nothing.
+pub(super) async fn release(
+    objects: &ObjectLog,
+    rows: &PeerDeleteFilter,
+) -> Result<(), ObjectError> {
+    let released = change(objects, rows, |state| state.held_ms = 0);
+    released.await.map(drop)
 }
 
 /// After the rows are gone, removes what the states quote of them.
 pub(super) async fn erase(objects: &ObjectLog, rows: &PeerDeleteFilter) -> Result<(), ObjectError> {
     let deleted = DeletedRows::of(rows);
-    let erased = change(objects, rows, |state| state.erase(&deleted));
+    let erased = change(objects, rows, |state| state.erase(&deleted, &rows.pattern));
     erased.await.map(drop)
 }
 
-/// Returns whether the tenant has any state.
+/// Returns the groups with the versions of their new states.
 async fn change(
     objects: &ObjectLog,
     rows: &PeerDeleteFilter,
     edit: impl Fn(&mut GroupState),
-) -> Result<bool, ObjectError> {
+) -> Result<Vec<(String, u64)>, ObjectError> {
+    let mut changed = Vec::new();
     let Ok(tenant) = TenantId::new(&rows.tenant) else {
-        return Ok(false);
+        return Ok(changed);
     };
     let states = match objects.list(&tenant, ObjectLog::RULE_STATE).await {
         Err(ObjectError::Upgrading(_)) => Vec::new(),
@@ -60,12 +88,13 @@ async fn change(
                 objects.put(key, stored.version, value.into()).await
             };
             match replace.await {
-                Ok(_) | Err(ObjectError::NotFound { .. }) => break,
+                Ok(version) => break changed.push((name.clone(), version)),
+                Err(ObjectError::NotFound { .. }) => break,
                 Err(ObjectError::Conflict(_)) => {}
                 Err(ObjectError::Full(_)) if !is_full => is_full = true,
                 Err(error) => return Err(error),
             }
         }
     }
-    Ok(!states.is_empty())
+    Ok(changed)
 }

@@ -1,7 +1,8 @@
 //! Forwards maintenance and deletion requests from any node to the committer, in one long call.
 //!
 //! A deletion makes every node stage, checks that the lake has everything that was committed at the time of
-//! the request, and then becomes a stored job. If the committer changes, the request is sent to the next one.
+//! the request, and then becomes a stored job. If the committer changes, the request is sent to the next one,
+//! which finds the job by its id.
 //! Dead letters are cleaned and replayed in the committer's actor, one after the other. A deposed committer changes no dead letter,
 //! because the log compares file names, and its replay either precedes the deletion or is fenced.
 
@@ -14,15 +15,14 @@ use futures::future::{BoxFuture, join_all};
 use prost::Message as _;
 use watershed_schema::proto::peer_refusal::Reason;
 use watershed_schema::proto::{
-    PeerAnswer, PeerDeleteFilter, PeerMaintenance, PurgeDeadLettersRequest, Purged,
+    MaintenanceJob, PeerAnswer, PeerDeleteFilter, PeerMaintenance, PurgeDeadLettersRequest, Purged,
     ReplayDeadLettersRequest, Replayed, UpkeepStep,
 };
 use watershed_schema::{NodeId, Seq, ShardId};
 
-use super::maintenance::Kind;
+use super::maintenance::{Kind, Wanted};
 use super::{ArchiverHandle, alert_states};
 use crate::Method;
-use crate::objects::ObjectLog;
 use crate::route::RequestError;
 
 /// A round of maintenance has its own deadline; there may be many.
@@ -34,6 +34,8 @@ const INTERRUPTIONS_MAX: u32 = 16;
 const LOOK_DEADLINE: Duration = Duration::from_secs(5);
 /// Time for a node to write all its unstaged events.
 const STAGE_DEADLINE: Duration = Duration::from_secs(120);
+/// A shard's leader stages nothing while its leadership is unconfirmed, which passes.
+const ARCHIVE_ATTEMPTS: u32 = 5;
 
 /// A maintenance request failed.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -115,6 +117,25 @@ impl ArchiverHandle {
             ));
         }
         Ok(steps)
+    }
+
+    /// Ends a deletion of a tenant.
+    pub(crate) async fn cancel(
+        &self,
+        tenant: &str,
+        id: &str,
+    ) -> Result<Vec<UpkeepStep>, MaintenanceError> {
+        let job = MaintenanceJob {
+            id: id.to_owned(),
+            tenant: tenant.to_owned(),
+            ..MaintenanceJob::default()
+        };
+        let request = PeerMaintenance {
+            cancel: Some(job),
+            dry_run: true,
+            ..PeerMaintenance::default()
+        };
+        Ok(self.at_committer(request).await?.steps)
     }
 
     /// Replays dead letters; all if `names` is empty.
@@ -216,7 +237,10 @@ impl ArchiverHandle {
             | PeerMaintenance {
                 delete_many: Some(delete_filter),
                 ..
-            } => done.steps = self.delete_here(delete_filter).await?,
+            } => done.steps = self.deletion(self.prepared(delete_filter).await?).await?,
+            PeerMaintenance {
+                cancel: Some(job), ..
+            } => done.steps = self.deletion(Wanted::Cancel(job)).await?,
             PeerMaintenance {
                 replay: Some(replay),
                 ..
@@ -240,7 +264,7 @@ impl ArchiverHandle {
         for kind in kinds {
             steps.extend(
                 self.maintenance
-                    .request(*kind, None)
+                    .request(Wanted::Regular(*kind))
                     .await
                     .ok_or_else(interrupted)?,
             );
@@ -261,28 +285,31 @@ impl ArchiverHandle {
         Ok(steps)
     }
 
-    /// Archives everything first.
-    async fn delete_here(
-        &self,
-        delete_filter: PeerDeleteFilter,
-    ) -> Result<Vec<UpkeepStep>, MaintenanceError> {
-        let objects = ObjectLog::new(self.control.clone());
-        let held = alert_states::hold(&objects, &delete_filter).await;
+    /// Stops the rules if necessary, and archives everything.
+    async fn prepared(&self, delete_filter: PeerDeleteFilter) -> Result<Wanted, MaintenanceError> {
+        let held = alert_states::hold(&self.control, &delete_filter).await;
         held.map_err(|error| MaintenanceError::Failed(format!("{error}: nothing is deleted")))?;
-        let wanted = self.tails().await?;
-        let refused = self.stage_elsewhere().await;
-        if !self.flush().await {
-            let failing = self.control.route().local.backlog().failing();
-            return Err(MaintenanceError::Failed(format!(
-                "committed events could not be archived first, so nothing is deleted: {}",
-                failing.map_or_else(|| super::STOPPING.to_owned(), |failing| failing.reason)
-            )));
+        let (wanted, mut attempts) = (self.tails().await?, 1);
+        loop {
+            let refused = self.stage_elsewhere().await;
+            if !self.flush().await {
+                let failing = self.control.route().local.backlog().failing();
+                return Err(MaintenanceError::Failed(format!(
+                    "committed events could not be archived first, so nothing is deleted: {}",
+                    failing.map_or_else(|| super::STOPPING.to_owned(), |failing| failing.reason)
+                )));
+            }
+            match self.all_archived(&wanted, &refused).await {
+                Err(_) if refused.is_empty() && attempts < ARCHIVE_ATTEMPTS => attempts += 1,
+                archived => return archived.map(|()| Wanted::Delete(delete_filter)),
+            }
+            tokio::time::sleep(super::TICK).await;
         }
-        self.all_archived(&wanted, &refused).await?;
-        let job = self
-            .maintenance
-            .request(Kind::Deletion, Some(delete_filter));
-        let steps = job.await.ok_or_else(interrupted)?;
+    }
+
+    /// Waits for the end of a deletion's job, or for its next failure.
+    async fn deletion(&self, wanted: Wanted) -> Result<Vec<UpkeepStep>, MaintenanceError> {
+        let steps = (self.maintenance.request(wanted).await).ok_or_else(interrupted)?;
         if !self.control.others().is_empty() {
             // Until then another node may not know of the deletion.
             tokio::time::sleep(crate::shard::ERASURE_LEASE).await;
@@ -344,7 +371,7 @@ impl ArchiverHandle {
                 return Err(MaintenanceError::Failed(format!(
                     "shard {shard}: rows from {at} to {tail} are not in the lake, so nothing is deleted; {}",
                     if refused.is_empty() {
-                        "its leader has changed: try again".to_owned()
+                        "its leader keeps changing: try again".to_owned()
                     } else {
                         refused.join("; ")
                     }

@@ -261,15 +261,15 @@ async fn change(
     Ok(())
 }
 
-/// Returns a test for the rows to delete. A row that cannot be read passes it.
-pub(super) fn matcher(delete_filter: &PeerDeleteFilter) -> impl Fn(&Row<'_>) -> bool + Sync {
+/// Returns a test for the rows to delete, with their positions.
+fn matcher(delete_filter: &PeerDeleteFilter) -> impl Fn(u64, &Row<'_>) -> bool + Sync {
     let rows = DeletedRows::of(delete_filter);
-    move |row| {
-        let text = |column| row.get(column).ok().flatten().and_then(Value::as_str);
-        let is_unreadable = |column: &Column| row.get(*column).is_err();
-        (text(Column::Ns) == Some(&delete_filter.tenant) || is_unreadable(&Column::Ns))
-            && (rows.matches(text) || rows.keys().iter().any(|(key, _)| is_unreadable(key)))
-    }
+    move |position, row| may_be_of(&delete_filter.tenant, row) && rows.matches_row(position, row)
+}
+
+/// A row whose tenant cannot be read may be of any.
+pub(super) fn may_be_of(tenant: &str, row: &Row<'_>) -> bool {
+    (row.get(Column::Ns).ok()).is_none_or(|ns| ns.and_then(Value::as_str) == Some(tenant))
 }
 
 fn no_such() -> String {

@@ -5,6 +5,7 @@
 //! next committer continues it. Archiving goes on beside the rounds.
 
 mod deletion;
+mod erasure;
 mod job;
 mod retention;
 mod scheduler;
@@ -17,7 +18,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot, watch};
 use watershed_schema::Epoch;
-use watershed_schema::proto::{PeerDeleteFilter, UpkeepStep};
+use watershed_schema::proto::{MaintenanceJob, PeerDeleteFilter, UpkeepStep};
 
 pub(super) use job::Kind;
 pub(super) use scheduler::Scheduler;
@@ -37,11 +38,33 @@ pub(super) enum Mandate {
     Refuse(String),
 }
 
+/// The field `failed` in the step of a deletion that was cancelled.
+pub const DELETION_CANCELLED: &str = "the deletion was cancelled";
+
+/// The subject of a request.
+pub(super) enum Wanted {
+    Regular(Kind),
+    Delete(PeerDeleteFilter),
+    /// The end of the deletion with this id and tenant.
+    Cancel(MaintenanceJob),
+}
+
+impl Wanted {
+    fn kind(&self) -> Kind {
+        match self {
+            Self::Regular(kind) => *kind,
+            Self::Delete(_) | Self::Cancel(_) => Kind::Deletion,
+        }
+    }
+
+    fn cancels(&self, job: &MaintenanceJob) -> bool {
+        matches!(self, Self::Cancel(named) if named.id == job.id && named.tenant == job.tenant)
+    }
+}
+
 /// A job that a client waits for.
 struct Request {
-    kind: Kind,
-    /// Of a deletion.
-    rows: Option<PeerDeleteFilter>,
+    wanted: Wanted,
     reply: oneshot::Sender<Vec<UpkeepStep>>,
 }
 
@@ -72,11 +95,7 @@ impl Shared {
     }
 
     /// Runs a job to its end or its next failure; `None` if this node ceases to be the committer.
-    pub(super) async fn request(
-        &self,
-        kind: Kind,
-        rows: Option<PeerDeleteFilter>,
-    ) -> Option<Vec<UpkeepStep>> {
+    pub(super) async fn request(&self, wanted: Wanted) -> Option<Vec<UpkeepStep>> {
         let (_client, (reply, steps)) = (Arc::clone(&self.clients), oneshot::channel());
         // The archiver tries again at once, and may find the lake in order.
         self.mandate.send_modify(|mandate| {
@@ -84,9 +103,17 @@ impl Shared {
                 *mandate = Mandate::Wait;
             }
         });
-        self.requests.lock().push(Request { kind, rows, reply });
+        self.requests.lock().push(Request { wanted, reply });
         self.wake.notify_one();
         self.closed.run_until_cancelled(steps).await?.ok()
+    }
+
+    /// Returns when a request to cancel the job waits, and no commit is under way.
+    async fn cancelled(&self, job: &MaintenanceJob) {
+        while !(self.requests.lock().iter()).any(|request| request.wanted.cancels(job)) {
+            tokio::time::sleep(super::TICK).await;
+        }
+        drop(self.commits.lock().await);
     }
 
     /// Whether a client waits for a job.

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use watershed_lake::Rows;
 use watershed_lake::integrity::archived_below;
-use watershed_schema::proto::{DeadLetter, PeerDeleteFilter};
-use watershed_schema::{Seq, ShardId, TenantId};
+use watershed_schema::proto::DeadLetter;
+use watershed_schema::{Row, Seq, ShardId, TenantId};
 
 use super::{ArchiveError, ArchiverHandle, dead_letters};
 use crate::shard::ShardHandle;
@@ -36,24 +36,29 @@ impl ArchiverHandle {
         Ok(Some((dead_letter, rows)))
     }
 
-    /// The number of matching rows that are only in dead letters.
-    pub(crate) async fn dead_letter_rows(
+    /// The positions of a tenant's matching rows that are only in dead letters.
+    pub(crate) async fn find_in_dead_letters(
         &self,
-        filter: &PeerDeleteFilter,
-    ) -> Result<u64, ArchiveError> {
-        let all = dead_letters::of_all(self.shards.all()).await?;
+        tenant: &TenantId,
+        matches: &mut (dyn FnMut(u64, &Row<'_>) -> bool + Send),
+    ) -> Result<Vec<u64>, ArchiveError> {
+        let (all, mut found) = (dead_letters::of_all(self.shards.all()).await?, Vec::new());
         if all.is_empty() {
-            return Ok(0);
+            return Ok(found);
         }
-        let (watermark, mut count) = (self.lake.pin().await?.watermark, 0);
+        let watermark = self.lake.pin().await?.watermark;
         for (shard, dead_letter) in all {
             // Queries find the rows in the hot tier until their run is committed.
             if dead_letter.to_seq_exclusive <= archived_below(&watermark, shard.id()).0 {
                 let rows = self.lake.dead_letter(&dead_letter).await?;
-                count += rows.count(dead_letters::matcher(filter)) as u64;
+                for (position, row) in rows.with_positions() {
+                    if dead_letters::may_be_of(tenant.as_str(), &row) && matches(position, &row) {
+                        found.push(position);
+                    }
+                }
             }
         }
-        Ok(count)
+        Ok(found)
     }
 
     /// The number of dead letters in this node's replicas.

@@ -23,6 +23,7 @@ impl Archiver {
         let Some(term) = here.leads_in() else {
             return Ok(());
         };
+        fail::fail_point!("archive::lead_unconfirmed", everything, |_| Ok(()));
         let end = here.positions().tail();
         while let Some(from_seq) = self.next_run(here, end, everything) {
             let turn = self.lake.turn().await;

@@ -4,9 +4,10 @@ use watershed_lake::Rows;
 use watershed_schema::proto::{
     DeadLetter, MaintenanceJob, PeerDeleteFilter, Purged, Replayed, UpkeepStep,
 };
-use watershed_schema::{Seq, ShardId, TenantId};
+use watershed_schema::{Row, Seq, ShardId, TenantId};
 
 use super::Node;
+use crate::RuleTask;
 use crate::archive::{ArchiveError, ArchiverHandle, MaintenanceError};
 
 impl Node {
@@ -66,15 +67,19 @@ impl Node {
         archiver.dead_letter_ranges(tenant, shard, from, to).await
     }
 
-    /// The number of matching rows in dead letters.
+    /// The positions of a tenant's rows in dead letters that match with theirs.
     ///
     /// # Errors
     /// When the dead letters cannot be read.
-    pub async fn dead_letter_rows(&self, filter: &PeerDeleteFilter) -> Result<u64, ArchiveError> {
+    pub async fn find_in_dead_letters(
+        &self,
+        tenant: &TenantId,
+        matches: &mut (dyn FnMut(u64, &Row<'_>) -> bool + Send),
+    ) -> Result<Vec<u64>, ArchiveError> {
         let Some(archiver) = &self.inner.archiver else {
-            return Ok(0);
+            return Ok(Vec::new());
         };
-        archiver.dead_letter_rows(filter).await
+        archiver.find_in_dead_letters(tenant, matches).await
     }
 
     /// The number of dead letters in this node's replicas.
@@ -127,6 +132,31 @@ impl Node {
         filter: PeerDeleteFilter,
     ) -> Result<Vec<UpkeepStep>, MaintenanceError> {
         self.archiver()?.delete(filter).await
+    }
+
+    /// Whether every node can delete by a text, and cancel a deletion.
+    #[must_use]
+    pub fn has_deletion_jobs(&self) -> bool {
+        self.all_have(watershed_cluster::DELETION_JOBS_REVISION)
+    }
+
+    /// Makes the committer end a deletion, and returns its steps; none if the tenant has no such deletion.
+    ///
+    /// # Errors
+    /// When there is no lake or no committer.
+    pub async fn cancel_deletion(
+        &self,
+        tenant: &TenantId,
+        id: &str,
+    ) -> Result<Vec<UpkeepStep>, MaintenanceError> {
+        self.archiver()?.cancel(tenant.as_str(), id).await
+    }
+
+    /// Registers the task of a group of alert rules, before it reads its state.
+    #[must_use]
+    pub fn start_rule_task(&self, tenant: &TenantId, group: &str) -> RuleTask {
+        let local = &self.inner.control.route().local;
+        local.rule_tasks().start(tenant, group)
     }
 
     /// A tenant's unfinished deletions as this node knows them, oldest first.

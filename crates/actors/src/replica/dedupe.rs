@@ -147,9 +147,7 @@ impl Dedupe {
         }
         self.end = Seq(seq.0 + 1);
         self.young.insert(key, ShortSeq::of(seq));
-        if self.runs.back().is_none_or(|(_, last)| *last != owner) {
-            self.runs.push_back((ShortSeq::of(seq), owner));
-        }
+        self.extend_run(seq, owner);
     }
 
     /// Counts the tick at `lsn`, and forgets the ids that are older than the window.
@@ -172,16 +170,34 @@ impl Dedupe {
         if self.start().is_none_or(|start| below <= start) {
             return;
         }
-        let count = if below < self.end {
-            self.split_run(below)
-        } else {
-            self.runs.len()
+        let may_be_deleted = Owner::matcher(erasure);
+        let is_listed = |seq: u64| {
+            erasure.only.as_ref().is_none_or(|only| {
+                let at = seq
+                    .checked_sub(only.first_seq)
+                    .and_then(|at| usize::try_from(at).ok());
+                at.and_then(|at| Some(only.bits.get(at / 8)? >> (at % 8) & 1)) == Some(1)
+            })
         };
-        let is_deleted = Owner::matcher(erasure);
-        for (_, owner) in self.runs.range_mut(..count) {
-            if is_deleted(*owner) {
-                *owner = Owner::ERASED;
+        let mut runs = std::mem::take(&mut self.runs).into_iter().peekable();
+        while let Some((first, owner)) = runs.next() {
+            let first = first.before(self.end);
+            if !may_be_deleted(owner) {
+                self.extend_run(first, owner);
+                continue;
             }
+            let end = (runs.peek()).map_or(self.end, |(next, _)| next.before(self.end));
+            for seq in first.0..end.0 {
+                let is_deleted = seq < below.0 && is_listed(seq);
+                self.extend_run(Seq(seq), if is_deleted { Owner::ERASED } else { owner });
+            }
+        }
+    }
+
+    /// Starts a run at `seq`, unless the last one has this owner.
+    fn extend_run(&mut self, seq: Seq, owner: Owner) {
+        if self.runs.back().is_none_or(|(_, last)| *last != owner) {
+            self.runs.push_back((ShortSeq::of(seq), owner));
         }
     }
 
@@ -198,17 +214,6 @@ impl Dedupe {
         self.runs
             .partition_point(|(first, _)| first.before(self.end) <= seq)
             .saturating_sub(1)
-    }
-
-    /// Makes a run start at `seq`, and returns its index.
-    fn split_run(&mut self, seq: Seq) -> usize {
-        let at = self.run_of(seq);
-        let (first, owner) = self.runs[at];
-        if first.before(self.end) == seq {
-            return at;
-        }
-        self.runs.insert(at + 1, (ShortSeq::of(seq), owner));
-        at + 1
     }
 
     /// The newest `count_max` ids before `end`, with the ticks up to the entry `at`.

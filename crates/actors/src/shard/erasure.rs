@@ -16,7 +16,7 @@ use prost::Message as _;
 use tokio::time::Instant;
 use watershed_cluster::GroupError;
 use watershed_schema::proto::{Archived, Erasure};
-use watershed_schema::{EntryKind, NodeId, TenantId, actor_hash};
+use watershed_schema::{EntryKind, NodeId, TenantId};
 
 use super::handle::ShardHandle;
 use crate::Method;
@@ -83,18 +83,11 @@ impl ShardHandle {
         Ok(response.await?.erased.map(Erased::from).unwrap_or_default())
     }
 
-    /// Records that the archived events of a tenant, or of one of its actors, were deleted from the lake.
-    /// Does nothing if the shard cannot hold events of the tenant.
-    pub(crate) async fn erase(&self, tenant: &str, actor: Option<&str>) -> Result<(), GroupError> {
-        if TenantId::new(tenant).is_ok_and(|tenant| !self.may_hold(&tenant)) {
-            return Ok(());
-        }
+    /// Records that archived events of a tenant were deleted from the lake.
+    pub(crate) async fn erase(&self, erasure: Erasure) -> Result<(), GroupError> {
         let entry = Archived {
             to_seq_exclusive: self.positions().archived().0,
-            erasure: Some(Erasure {
-                tenant: tenant.to_owned(),
-                actor_hash: actor.map(actor_hash),
-            }),
+            erasure: Some(erasure),
             ..Archived::default()
         };
         self.record(&entry).await
@@ -121,7 +114,7 @@ impl ShardHandle {
         recorded.await.map(drop)
     }
 
-    fn may_hold(&self, tenant: &TenantId) -> bool {
+    pub(crate) fn may_hold(&self, tenant: &TenantId) -> bool {
         let shards = self.route().view().routing.query_shards(tenant, None);
         shards.contains(&self.id())
     }

@@ -23,7 +23,8 @@ pub(crate) const EXAMPLES: &str = "Examples:
   watershed lake maintain --dry-run
   watershed lake delete --tenant acme --person user-17 --dry-run
   watershed lake delete --tenant acme --person user-17 --person user-18
-  watershed lake delete --tenant acme --search 'message:\"sk_live_\"' --since 2d --dry-run
+  watershed lake delete --tenant acme --search 'service:checkout level:debug' --since 2d --dry-run
+  watershed lake delete --tenant acme --text sk_live_4f9Qx --dry-run
   watershed lake deletions --tenant acme";
 
 #[derive(Args)]
@@ -47,25 +48,15 @@ enum What {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Delete the rows of a tenant, of persons, of actors, of an import or of a search. Their files are removed after `lake.snapshot_retention`.
-    Delete {
-        #[command(flatten)]
-        target: Target,
-        #[command(flatten)]
-        rows: deletion::Rows,
-        #[command(flatten)]
-        range: deletion::Range,
-        /// With persons: also the rows of their traces that name no person, such as a job's spans and logs.
-        #[arg(long)]
-        traces: bool,
-        /// Only count the rows.
-        #[arg(long)]
-        dry_run: bool,
-    },
-    /// List a tenant's unfinished deletions.
+    /// Delete the rows of a tenant, of persons, of actors, of an import, of a search or with a text. Their files are removed after `lake.snapshot_retention`.
+    Delete(Box<deletion::Flags>),
+    /// List a tenant's unfinished deletions, or cancel one.
     Deletions {
         #[command(flatten)]
         target: Target,
+        /// End the deletion with this id. The rows that it has removed do not come back.
+        #[arg(long, value_name = "ID")]
+        cancel: Option<String>,
     },
     /// Move the tables from the configured REST catalog to the cluster's own. Stop all nodes first.
     MoveCatalog {
@@ -81,14 +72,11 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     match flags.what {
         What::Contents(what) => contents::run(what).await,
         What::DeadLetters(dead_letters) => dead_letters::run(dead_letters).await,
-        What::Delete {
-            target,
-            rows,
-            range,
-            traces,
-            dry_run,
-        } => print_steps(&deletion::run(&target, rows, range, traces, dry_run).await?),
-        What::Deletions { target } => deletion::list(&target).await,
+        What::Delete(flags) => print_steps(&deletion::run(*flags).await?),
+        What::Deletions { target, cancel } => match cancel {
+            Some(id) => print_steps(&target.connect().await?.cancel_deletion(&id).await?),
+            None => deletion::list(&target).await,
+        },
         What::MoveCatalog {
             warehouse,
             settings,

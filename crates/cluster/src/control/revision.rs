@@ -50,6 +50,8 @@ pub const SAMPLING_REVISION: u32 = 6;
 pub const TEMPLATES_REVISION: u32 = 6;
 /// The revision of the nodes that read meters by their ids. Older ones know a meter by its node's number.
 pub const METERS_REVISION: u32 = 6;
+/// The minimum that deleting by a text, cancelling a deletion and forgetting single ids need.
+pub const DELETION_JOBS_REVISION: u32 = 6;
 
 /// The minimum of a cluster whose oldest node has this revision; `None` before release 0.1.2.
 #[must_use]

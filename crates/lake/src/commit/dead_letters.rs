@@ -54,7 +54,7 @@ impl Lake {
         rows: &Rows,
         why: GivenUp<'_>,
     ) -> Result<DeadLetter, LakeError> {
-        let rows = &without(rows, |_| false);
+        let rows = &without(rows, |_, _| false);
         let name = format!("{}-{}-{}", rows.shard, rows.from_seq, rows.to_seq);
         let dead_letter = DeadLetter {
             file: format!("{name}-{}{DEAD_LETTER_ENDING}", Uuid::now_v7()),
@@ -113,15 +113,15 @@ impl Lake {
         })
     }
 
-    /// Rewrites a dead letter without the matching rows. The caller removes the old file once the
-    /// log names the new one.
+    /// Rewrites a dead letter without the rows that match with their positions. The caller removes
+    /// the old file once the log names the new one.
     ///
     /// # Errors
     /// When the dead letter is damaged, or the catalog or the storage fails.
     pub async fn strike(
         &self,
         dead_letter: &DeadLetter,
-        goes: impl Fn(&Row<'_>) -> bool + Send,
+        goes: impl Fn(u64, &Row<'_>) -> bool + Send,
     ) -> Result<Struck, LakeError> {
         let rows = self.dead_letter(dead_letter).await?;
         let left = without(&rows, goes);
@@ -167,12 +167,12 @@ impl Lake {
 }
 
 /// The run's rows that stay. A number is a row's place in its batch, so a batch is cut where rows go.
-fn without(rows: &Rows, goes: impl Fn(&Row<'_>) -> bool) -> Rows {
+fn without(rows: &Rows, goes: impl Fn(u64, &Row<'_>) -> bool) -> Rows {
     let mut blocks = Vec::new();
     for (first, batch) in &rows.blocks {
         let kept = rows
             .inside(*first, batch)
-            .filter(|row| !goes(&batch.row(*row)))
+            .filter(|row| !goes(rows.position(*first, *row), &batch.row(*row)))
             .collect::<Vec<_>>();
         if kept.len() == batch.len() {
             blocks.push((*first, Arc::clone(batch)));

@@ -158,6 +158,7 @@ impl EventTable {
             rule: format!("{from} {to} {target_bytes} {decoded_bytes_max} v2"),
             sequence: *progress.horizon.get_or_insert(pinned.sequence()),
             at_us: now_us,
+            deleted: None,
         };
         let marks = Mark::read(&pinned.table, JOB, &mark.rule);
         let mut scope = Scope::between(&pinned, all, finest, marks.first(), &mark).await?;

@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use iceberg::spec::{DataFile, Operation};
+use serde::{Deserialize, Serialize};
 
 use crate::maintenance::compact::files::{Written, grade_of};
 use crate::maintenance::compact::live::{self, LiveFile};
@@ -21,7 +22,7 @@ use crate::maintenance::compact::replace::Replacement;
 use crate::maintenance::marks::Mark;
 use crate::read::manifests::spec_of;
 use crate::table::{erasure, fence};
-use crate::{EventTable, LakeError, Pinned, Round};
+use crate::{EventTable, Lake, LakeError, Pinned, Round};
 
 pub use delete_filter::DeleteFilter;
 pub(crate) use rows::matching_rows;
@@ -29,8 +30,11 @@ pub(crate) use sweep::Sweep;
 
 use sweep::Budget;
 
+/// The name of the marks of deletions.
+const DELETION: &str = "deletion";
+
 /// The result of a round.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deleted {
     /// Rows that are gone.
     pub rows: u64,
@@ -55,6 +59,12 @@ impl Deleted {
         }
     }
 
+    /// The total in the marks of one deletion.
+    fn marked(marks: &[Mark]) -> Self {
+        let totals = marks.iter().filter_map(|mark| mark.deleted);
+        totals.max_by_key(|total| total.rows).unwrap_or_default()
+    }
+
     /// The result of both.
     pub(crate) fn and(self, other: Self) -> Self {
         Self {
@@ -64,6 +74,19 @@ impl Deleted {
             bytes_before: self.bytes_before + other.bytes_before,
             bytes_after: self.bytes_after + other.bytes_after,
         }
+    }
+}
+
+impl Lake {
+    /// What a stored deletion has removed, on whichever nodes. Each commit records it, and the marks
+    /// of later deletions displace it.
+    ///
+    /// # Errors
+    /// When the catalog or the storage fails.
+    pub async fn deleted_by(&self, id: &str) -> Result<Deleted, LakeError> {
+        let of_table = |pinned: &Pinned| Deleted::marked(&Mark::read(&pinned.table, DELETION, id));
+        let tables = self.pin_all().await?;
+        Ok((tables.iter().map(of_table)).fold(Deleted::default(), Deleted::and))
     }
 }
 
@@ -81,7 +104,7 @@ impl EventTable {
         let table = &pinned.table;
         fence(table, round.epoch)?;
         let (job, erased) = match filter {
-            DeleteFilter::Tenant { ns, .. } => ("deletion", Some(ns.as_str())),
+            DeleteFilter::Tenant { ns, .. } => (DELETION, Some(ns.as_str())),
             DeleteFilter::Older { .. } => ("retention", None),
         };
         let mark = filter.mark(id);
@@ -107,10 +130,18 @@ impl EventTable {
             .iter()
             .min()
             .map_or(pinned.sequence(), |first| first - 1);
-        // A deletion's mark is of no use after its end.
-        let mark = mark.filter(|_| erased.is_none() || !left.is_empty());
+        let deleted = erased.map(|_| Deleted::marked(&marks).and(done));
+        // A deletion that has reached its end needs a mark only for its total.
+        let mark = mark.filter(|_| erased.is_none() || !left.is_empty() || done.rows > 0);
         let mark = mark
-            .map(|mark| Mark { sequence, ..mark }.property(table, job))
+            .map(|mark| {
+                Mark {
+                    sequence,
+                    deleted,
+                    ..mark
+                }
+                .property(table, job)
+            })
             .transpose()?;
         let changed = sweep
             .manifests

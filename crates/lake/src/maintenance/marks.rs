@@ -8,7 +8,7 @@ use iceberg::table::Table;
 use iceberg::{TableRequirement, TableUpdate};
 use serde::{Deserialize, Serialize};
 
-use crate::{EventTable, LakeError};
+use crate::{Deleted, EventTable, LakeError};
 
 const PREFIX: &str = "watershed.clean.";
 /// The marks of one kind of job; the oldest give way.
@@ -22,6 +22,9 @@ pub(crate) struct Mark {
     pub(crate) rule: String,
     pub(crate) sequence: i64,
     pub(crate) at_us: i64,
+    /// Of a deletion: all that it has removed from the table.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) deleted: Option<Deleted>,
 }
 
 fn all(table: &Table, job: &str) -> Vec<Mark> {

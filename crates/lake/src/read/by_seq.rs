@@ -2,10 +2,11 @@
 
 use watershed_schema::{Column, Seq, ShardId, TenantId};
 
+use super::columns::{each_batch, numbers_of};
 use super::contents::info;
 use super::{FileFilter, FileToRead, Pinned};
 use crate::manifest_entry::Entry;
-use crate::{FileInfo, LakeError};
+use crate::{FileInfo, Lake, LakeError};
 
 /// Which rows: a tenant's of one shard, `[from, to)`, not before a time.
 #[derive(Clone, Debug)]
@@ -48,6 +49,36 @@ impl Pinned {
         let mut files = self.select(&FileFilter::default(), matching).await?;
         files.sort_by(|a, b| (a.from, &a.file.path).cmp(&(b.from, &b.file.path)));
         Ok(files)
+    }
+}
+
+impl Lake {
+    /// Passes the sequence number of each of these rows to `take`, and may pass those of the shard's other rows.
+    ///
+    /// # Errors
+    /// When the catalog or the storage fails.
+    pub async fn each_seq(
+        &self,
+        wanted: &ShardRows,
+        mut take: impl FnMut(Seq),
+    ) -> Result<(), LakeError> {
+        let (shard, columns) = (i64::from(wanted.shard.0), [Column::Shard, Column::Sequence]);
+        for pinned in self.pin_all().await? {
+            for FileOfShard { file, .. } in pinned.files_of_shard(wanted).await? {
+                let place = (file.path.as_str(), file.size);
+                each_batch(&pinned.table, &pinned.files, place, &columns, |batch| {
+                    let [shards, seqs] = columns.map(|column| numbers_of(batch, column));
+                    for (of, seq) in shards?.iter().zip(&seqs?) {
+                        if let Some(seq) = seq.filter(|_| of == Some(shard)) {
+                            take(number(seq));
+                        }
+                    }
+                    Ok(())
+                })
+                .await?;
+            }
+        }
+        Ok(())
     }
 }
 

@@ -8,8 +8,8 @@ use foldhash::fast::RandomState;
 use watershed_schema::arrow::ColumnsBuilder;
 use watershed_schema::wire::Malformed;
 use watershed_schema::{
-    Column, ColumnSet, EVENT_TYPES, EventBatch, Projection, Row, Seq, ShardId, TenantId, Value,
-    Walk, prefix_of_id,
+    Column, ColumnSet, DeletedRows, EVENT_TYPES, EventBatch, Projection, Row, Seq, ShardId,
+    TenantId, Value, Walk, prefix_of_id,
 };
 
 use super::spans;
@@ -83,13 +83,17 @@ impl Rows {
             .sum()
     }
 
-    /// The number of rows that match.
-    pub fn count(&self, matches: impl Fn(&Row<'_>) -> bool) -> usize {
-        let of_block = |(first, batch): &(Seq, Arc<EventBatch>)| {
+    /// The rows with their [positions](DeletedRows::position).
+    pub fn with_positions(&self) -> impl Iterator<Item = (u64, Row<'_>)> {
+        self.blocks.iter().flat_map(|(first, batch)| {
             let rows = self.inside(*first, batch);
-            rows.filter(|row| matches(&batch.row(*row))).count()
-        };
-        self.blocks.iter().map(of_block).sum()
+            rows.map(|row| (self.position(*first, row), batch.row(row)))
+        })
+    }
+
+    /// The position of a row of the block that starts at `first`.
+    pub(crate) fn position(&self, first: Seq, row: usize) -> u64 {
+        DeletedRows::position(self.shard.0.into(), first.0.cast_signed()) + row as u64
     }
 
     /// Whether there is none.

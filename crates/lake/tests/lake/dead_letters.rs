@@ -180,7 +180,7 @@ async fn rows_that_must_go_leave_the_others_at_their_places() {
     let lake = lake(dir.path()).await;
     let dead_letter = lake.put_dead_letter(&rows(5, 9), WHY).await.expect("works");
     let is = |id: &'static str| {
-        move |row: &watershed_schema::Row<'_>| {
+        move |_: u64, row: &watershed_schema::Row<'_>| {
             row.get(Column::Id)
                 .ok()
                 .flatten()
@@ -224,7 +224,7 @@ async fn rows_that_must_go_leave_the_others_at_their_places() {
         .collect();
     assert_eq!(places, [(5, 1), (7, 2)]);
     assert_eq!(
-        lake.strike(&left, |_| true).await.expect("works"),
+        lake.strike(&left, |_, _| true).await.expect("works"),
         Struck {
             rows: 3,
             left: None

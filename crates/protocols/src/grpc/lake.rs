@@ -2,7 +2,7 @@
 
 use tonic::{Request, Response, Status};
 use watershed_client::services::lake_service_server::LakeService;
-use watershed_schema::proto;
+use watershed_schema::proto::{self, deletion_request::Rows};
 use watershed_service::Refusal;
 use watershed_service::RowsToDelete;
 
@@ -69,7 +69,7 @@ impl LakeService for Api {
     ) -> Result<Response<proto::DeleteRowsResponse>, Status> {
         let rows = rows_to_delete(&request).map_err(status)?;
         let (caller, _) = split(request);
-        respond(Box::pin(self.0.delete_rows(&caller, rows)).await)
+        respond(Box::pin(self.0.delete_rows(&caller, rows, false)).await)
     }
 
     async fn delete_many(
@@ -78,7 +78,7 @@ impl LakeService for Api {
     ) -> Result<Response<proto::DeleteRowsResponse>, Status> {
         let (caller, request) = split(request);
         let rows = many_to_delete(request).map_err(status)?;
-        respond(Box::pin(self.0.delete_rows(&caller, rows)).await)
+        respond(Box::pin(self.0.delete_rows(&caller, rows, false)).await)
     }
 
     async fn count_many_to_delete(
@@ -95,7 +95,13 @@ impl LakeService for Api {
         request: Request<proto::DeleteMatchingRequest>,
     ) -> Result<Response<proto::DeleteRowsResponse>, Status> {
         let (caller, request) = split(request);
-        respond(Box::pin(self.0.delete_rows(&caller, RowsToDelete::Matching(request))).await)
+        respond(
+            Box::pin(
+                self.0
+                    .delete_rows(&caller, RowsToDelete::Matching(request), false),
+            )
+            .await,
+        )
     }
 
     async fn count_matching(
@@ -110,6 +116,32 @@ impl LakeService for Api {
             )
             .await,
         )
+    }
+
+    async fn preview_deletion(
+        &self,
+        request: Request<proto::DeletionRequest>,
+    ) -> Result<Response<proto::DeletionPreview>, Status> {
+        let (caller, request) = split(request);
+        let rows = selected(request.rows).map_err(status)?;
+        respond(Box::pin(self.0.preview_deletion(&caller, rows)).await)
+    }
+
+    async fn run_deletion(
+        &self,
+        request: Request<proto::DeletionRequest>,
+    ) -> Result<Response<proto::DeleteRowsResponse>, Status> {
+        let (caller, request) = split(request);
+        let rows = selected(request.rows).map_err(status)?;
+        respond(Box::pin(self.0.delete_rows(&caller, rows, request.confirmed)).await)
+    }
+
+    async fn cancel_deletion(
+        &self,
+        request: Request<proto::CancelDeletionRequest>,
+    ) -> Result<Response<proto::DeleteRowsResponse>, Status> {
+        let (caller, request) = split(request);
+        respond(Box::pin(self.0.cancel_deletion(&caller, &request.id)).await)
     }
 
     async fn list_deletions(
@@ -151,6 +183,18 @@ impl LakeService for Api {
     ) -> Result<Response<proto::DescribeLakeResponse>, Status> {
         let (caller, request) = split(request);
         respond(self.0.describe_lake(&caller, &request).await)
+    }
+}
+
+fn selected(rows: Option<Rows>) -> Result<RowsToDelete, Refusal> {
+    match rows {
+        Some(Rows::One(wanted)) => rows_to_delete(&Request::new(wanted)),
+        Some(Rows::Many(wanted)) => many_to_delete(wanted),
+        Some(Rows::Matching(wanted)) => Ok(RowsToDelete::Matching(wanted)),
+        Some(Rows::Text(wanted)) => Ok(RowsToDelete::Text(wanted)),
+        None => Err(Refusal::Invalid(
+            "rows: one of `one`, `many`, `matching` and `text` must be set".to_owned(),
+        )),
     }
 }
 

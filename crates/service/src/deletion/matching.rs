@@ -1,55 +1,151 @@
-//! The rows that a search finds in a time range, by their positions.
+//! The rows that a search finds or that have a text, by their positions.
+
+use std::collections::BTreeSet;
 
 use arrow::array::AsArray as _;
 use arrow::datatypes::Int64Type;
 use watershed_access::{Caller, Refusal};
+use watershed_actors::now_us;
+use watershed_query::search_purpose;
 use watershed_reports::time;
-use watershed_schema::DeletedRows;
-use watershed_schema::proto::{CountRowsToDeleteResponse, DeleteMatchingRequest};
+use watershed_schema::proto::{DeleteMatchingRequest, DeleteTextRequest, PeerDeleteFilter};
+use watershed_schema::{Column, DeletedRows, Row, TenantId, Value};
 use watershed_traces::literal;
 
+use super::text::Text;
 use crate::Service;
 
 /// The rows of one job. More take several.
 const JOB_ROWS_MAX: usize = 500_000;
+/// More than the clocks of nodes differ, and than a write takes.
+const SKEW_US: i64 = 300_000_000;
+/// No row has this position.
+const NOWHERE: u64 = 0;
 
-/// A search, and how far its rows have been read.
+/// A selection, and how far its rows have been read.
 pub(super) struct Matching {
-    condition: String,
+    pub(super) condition: String,
+    /// Of `timestamp`, inclusive.
+    pub(super) range: [Option<i64>; 2],
+    pub(super) text: Option<Text>,
+    /// Whether the text selects the rows; otherwise a search does.
+    pub(super) is_literal: bool,
+    /// The reason why the search needs a confirmation.
+    pub(super) doubt: Option<&'static str>,
     after: u64,
-    is_done: bool,
+    pass: Pass,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    /// Over all rows. It began at this time.
+    First(i64),
+    /// Over the rows that are newer than that: alert rules copy a text until a job has stopped them.
+    Second,
+    Done,
 }
 
 impl Matching {
-    pub(super) fn new(request: &DeleteMatchingRequest) -> Result<Self, Refusal> {
+    pub(super) fn of_search(request: &DeleteMatchingRequest) -> Result<Self, Refusal> {
         if request.search.trim().is_empty() {
             return Err(Refusal::Invalid("search: must not be empty".to_owned()));
         }
-        let [from, to] = [request.from_us, request.to_us].map(time);
-        if request.from_us >= request.to_us {
+        let purpose = search_purpose(&request.search);
+        let purpose = purpose.map_err(|error| Refusal::Invalid(error.to_string()))?;
+        let doubt = if purpose.has_empty_phrase {
+            Some("it has an empty phrase, which any text contains")
+        } else if purpose.only_excludes_text {
+            Some(
+                "it only excludes a text, so it selects the rows without it (--text takes a leading `-` literally)",
+            )
+        } else {
+            None
+        };
+        let condition = format!("search({})", literal(&request.search));
+        Ok(Self {
+            text: Text::searched(&purpose.texts),
+            doubt,
+            ..Self::within([request.from_us, request.to_us].map(Some), condition)?
+        })
+    }
+
+    pub(super) fn of_text(request: &DeleteTextRequest) -> Result<Self, Refusal> {
+        let text = Text::literal(&request.text)?;
+        let rows = Self::within([request.from_us, request.to_us], text.condition())?;
+        Ok(Self {
+            text: Some(text),
+            is_literal: true,
+            ..rows
+        })
+    }
+
+    fn within(range: [Option<i64>; 2], mut condition: String) -> Result<Self, Refusal> {
+        if let [Some(from), Some(to)] = range
+            && from >= to
+        {
             return Err(Refusal::Invalid(format!(
-                "from, to: {from} is not before {to}"
+                "from, to: {} is not before {}",
+                time(from),
+                time(to)
             )));
         }
-        let condition = format!(
-            "timestamp >= '{from}' AND timestamp <= '{to}' AND search({})",
-            literal(&request.search)
-        );
+        for (comparison, at_us) in [">=", "<="].into_iter().zip(range) {
+            if let Some(at) = at_us.map(time) {
+                condition = format!("timestamp {comparison} '{at}' AND {condition}");
+            }
+        }
         Ok(Self {
             condition,
+            range,
+            text: None,
+            is_literal: false,
+            doubt: None,
             after: 0,
-            is_done: false,
+            pass: Pass::First(now_us()),
         })
     }
 
     pub(super) fn is_done(&self) -> bool {
-        self.is_done
+        self.pass == Pass::Done
+    }
+
+    /// The text if it selects the rows.
+    pub(super) fn secret(&self) -> Option<&Text> {
+        self.text.as_ref().filter(|_| self.is_literal)
     }
 }
 
 impl Service {
+    /// The job for the next rows. The first runs also without any, because alerts may quote the text.
+    pub(super) async fn next_matches(
+        &self,
+        caller: &Caller,
+        tenant: &TenantId,
+        matching: &mut Matching,
+        job: PeerDeleteFilter,
+    ) -> Result<Option<PeerDeleteFilter>, Refusal> {
+        let mut positions = BTreeSet::new();
+        while positions.is_empty() && !matching.is_done() {
+            let is_first = matching.after == 0 && matching.pass != Pass::Second;
+            // Before and after the query, because rows may enter or leave a dead letter meanwhile.
+            positions.extend(self.matches_in_dead_letters(tenant, matching).await?);
+            positions.extend(self.next_positions(caller, matching).await?);
+            positions.extend(self.matches_in_dead_letters(tenant, matching).await?);
+            if is_first && matching.text.is_some() && positions.is_empty() {
+                positions.insert(NOWHERE);
+            }
+        }
+        let pattern = matching.text.as_ref().map(Text::pattern);
+        Ok((!positions.is_empty()).then(|| PeerDeleteFilter {
+            positions: positions.into_iter().collect(),
+            pattern: pattern.unwrap_or_default().to_owned(),
+            holds_rules: matching.is_literal,
+            ..job
+        }))
+    }
+
     /// The positions of the next rows, in order.
-    pub(super) async fn next_positions(
+    async fn next_positions(
         &self,
         caller: &Caller,
         matching: &mut Matching,
@@ -67,35 +163,35 @@ impl Service {
             positions.extend(places.map(|place| place.unsigned_abs()));
         })
         .await?;
-        matching.after = positions.last().copied().unwrap_or(matching.after);
-        matching.is_done = positions.len() < JOB_ROWS_MAX;
+        match (positions.get(JOB_ROWS_MAX - 1), matching.pass) {
+            (Some(last), _) => matching.after = *last,
+            (None, Pass::First(began_us)) if matching.is_literal => {
+                let since = time(began_us - SKEW_US);
+                matching.condition += &format!(" AND ingested_at >= '{since}'");
+                (matching.after, matching.pass) = (0, Pass::Second);
+            }
+            (None, _) => matching.pass = Pass::Done,
+        }
         Ok(positions)
     }
 
-    pub(super) async fn count_matching(
+    /// Only a text is looked for there, because a search needs a query.
+    pub(super) async fn matches_in_dead_letters(
         &self,
-        caller: &Caller,
+        tenant: &TenantId,
         matching: &Matching,
-    ) -> Result<CountRowsToDeleteResponse, Refusal> {
-        let sql = format!(
-            "SELECT count(*), count(CASE WHEN _tier = 'lake' THEN 1 END) FROM events WHERE {}",
-            matching.condition
-        );
-        let mut counted = CountRowsToDeleteResponse::default();
-        self.each_batch(caller, sql, Vec::new(), |batch| {
-            let [all, lake] = [0, 1].map(|at| {
-                batch
-                    .column(at)
-                    .as_primitive::<Int64Type>()
-                    .values()
-                    .iter()
-                    .sum::<i64>()
-                    .unsigned_abs()
-            });
-            counted.lake_rows += lake;
-            counted.hot_rows += all - lake;
-        })
-        .await?;
-        Ok(counted)
+    ) -> Result<Vec<u64>, Refusal> {
+        let Some(text) = matching.secret() else {
+            return Ok(Vec::new());
+        };
+        let [from, to] = matching.range;
+        let range = from.unwrap_or(i64::MIN)..=to.unwrap_or(i64::MAX);
+        let mut matches = |_: u64, row: &Row<'_>| {
+            let at_us = row.get(Column::Timestamp).ok().flatten();
+            (at_us.and_then(Value::as_int)).is_none_or(|at_us| range.contains(&at_us))
+                && text.is_in_row(row)
+        };
+        let found = self.parts.node.find_in_dead_letters(tenant, &mut matches);
+        found.await.map_err(Refusal::unavailable)
     }
 }

@@ -9,8 +9,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use tokio::task::JoinSet;
+use tokio_util::task::TaskTracker;
 use watershed_access::Refusal;
-use watershed_actors::{ObjectError, ObjectKey};
+use watershed_actors::{ObjectError, ObjectKey, RuleTask};
 use watershed_alerts::{
     Group, GroupState, Notification, Phase, Problem, Rule, RuleState, Silences,
 };
@@ -83,6 +84,8 @@ struct Runner {
     /// A request with the points of `ALERTS` that are not stored yet.
     points: Vec<u8>,
     jobs: JoinSet<Done>,
+    /// The jobs that store rows.
+    writers: TaskTracker,
     running: BTreeSet<Job>,
     /// The failures of a job in a row, and the time of its next attempt.
     failures: BTreeMap<Job, (u32, i64)>,
@@ -95,6 +98,7 @@ pub(super) async fn run(
     name: String,
     signals: Arc<Signals>,
 ) {
+    let task = service.parts.node.start_rule_task(&tenant.id, &name);
     let mut runner = Runner {
         evaluator: Arc::new(Evaluator::new(&service, tenant.id.clone(), &tenant.share)),
         rule_memory: tenant.share.hold(),
@@ -114,13 +118,17 @@ pub(super) async fn run(
         unsaved: None,
         points: Vec::new(),
         jobs: JoinSet::new(),
+        writers: TaskTracker::new(),
         running: BTreeSet::new(),
         failures: BTreeMap::new(),
     };
-    if let Err(error) = Box::pin(runner.run(&signals)).await {
+    if let Err(error) = Box::pin(runner.run(&signals, &task)).await {
         let (tenant, group) = (runner.tenant.id.as_str(), &runner.name);
         tracing::debug!(%error, tenant, group, "alert rules start again from their stored state");
     }
+    // A deletion that has stopped the rules waits for this task, and must find all that it has stored.
+    runner.writers.close();
+    runner.writers.wait().await;
 }
 
 impl Runner {
@@ -128,7 +136,7 @@ impl Runner {
         &self.evaluator.service
     }
 
-    async fn run(&mut self, signals: &Signals) -> Result<(), ObjectError> {
+    async fn run(&mut self, signals: &Signals, task: &RuleTask) -> Result<(), ObjectError> {
         let node = self.service().parts.node.clone();
         let (tenant, name) = (Arc::clone(&self.tenant), self.name.clone());
         let key = ObjectKey::new(&tenant.id, RULE_STATE, &name)?;
@@ -136,6 +144,7 @@ impl Runner {
             Err(ObjectError::NotFound { .. }) => {}
             found => {
                 let found = found?;
+                task.has_read(found.version);
                 tenant.compute(|| self.restore(&found)).await;
             }
         }

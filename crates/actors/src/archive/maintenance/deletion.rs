@@ -6,22 +6,18 @@
 
 use std::sync::Arc;
 
-use futures::future::join_all;
 use prost::Message as _;
 use ractor::rpc::CallResult;
 use watershed_lake::{DeleteFilter, Progress, Round};
+use watershed_schema::DeletedRows;
 use watershed_schema::proto::{PeerDeleteFilter, UpkeepStep};
-use watershed_schema::{Column, DeletedRows};
 
 use super::job::Job;
 use super::retention::too_old;
 use super::work::{Failed, Next, Work};
 use crate::archive::{ArchiverMessage, STOPPING, alert_states};
 use crate::now_us;
-use crate::shard::ShardHandle;
 
-/// The most entries that a deletion adds to a shard's log: a user and 64 anonymous ids.
-const ERASURES_MAX: usize = 65;
 /// Matching rows may keep arriving, so a job catches up with archiving only this often.
 const CATCH_UPS_MAX: u32 = 3;
 
@@ -49,7 +45,8 @@ impl Work {
         Ok(Next::more_if(has_more))
     }
 
-    pub(super) async fn delete(&self, round: &Round<'_>, job: &mut Job) -> Result<Next, Failed> {
+    /// Reads the request of a deletion that an earlier committer has stored.
+    pub(super) async fn read_request(&self, job: &mut Job) -> Result<(), Failed> {
         if job.rows.is_none() {
             let stored = self.lake.stored_deletion(&job.record.id).await?;
             job.rows = stored
@@ -57,6 +54,14 @@ impl Work {
                 .transpose()?
                 .map(Arc::new);
         }
+        Ok(())
+    }
+
+    pub(super) async fn delete(&self, round: &Round<'_>, job: &mut Job) -> Result<Next, Failed> {
+        if job.run.filter.is_none() || job.is_cancelled {
+            self.count_earlier_rounds(job).await?;
+        }
+        self.read_request(job).await?;
         let Some(rows) = job.rows.clone() else {
             tracing::warn!(
                 tenant = job.record.tenant,
@@ -64,6 +69,9 @@ impl Work {
             );
             return Ok(Next::Done);
         };
+        if job.is_cancelled {
+            return self.end_cancelled(job, &rows).await;
+        }
         if job.run.filter.is_none() {
             job.run.dead_letters = self.clean_dead_letters(&rows).await?;
             job.run.progress = Progress::of_deletion(&job.record.id);
@@ -106,6 +114,32 @@ impl Work {
         Ok(Next::Done)
     }
 
+    /// The lake has also the commit after which a committer ended before it changed the record.
+    async fn count_earlier_rounds(&self, Job { run, record, .. }: &mut Job) -> Result<(), Failed> {
+        let (done, total) = (self.lake.deleted_by(&record.id).await?, &mut run.total);
+        record.rows_removed = record.rows_removed.max(done.rows);
+        total.rows_removed = record.rows_removed;
+        total.files_removed = total.files_removed.max(done.files_before as u64);
+        total.files_added = total.files_added.max(done.files_after as u64);
+        total.bytes_removed = total.bytes_removed.max(done.bytes_before);
+        total.bytes_added = total.bytes_added.max(done.bytes_after);
+        Ok(())
+    }
+
+    /// Completes the deletion of the rows that have left the lake, and removes no others.
+    async fn end_cancelled(&self, job: &mut Job, rows: &PeerDeleteFilter) -> Result<Next, Failed> {
+        if job.record.rows_removed > 0 {
+            let turn = self.shared.commits.lock().await;
+            self.erase(rows).await?;
+            drop(turn);
+            alert_states::erase(&self.objects, rows).await?;
+        } else {
+            alert_states::release(&self.objects, rows).await?;
+        }
+        job.record.undeleted = self.lake.remove_deletion(&job.record.id).await?;
+        Ok(Next::Done)
+    }
+
     /// Runs a round in the lake. Returns whether it found work.
     async fn sweep(
         &self,
@@ -134,42 +168,14 @@ impl Work {
         Ok(true)
     }
 
-    async fn clean_dead_letters(&self, rows: &PeerDeleteFilter) -> Result<Vec<UpkeepStep>, Failed> {
-        let message = |reply| ArchiverMessage::Forget(rows.clone(), reply);
+    async fn clean_dead_letters(
+        &self,
+        rows: &Arc<PeerDeleteFilter>,
+    ) -> Result<Vec<UpkeepStep>, Failed> {
+        let message = |reply| ArchiverMessage::Forget(Arc::clone(rows), reply);
         match self.archiver.call(message, None).await {
             Ok(CallResult::Success(steps)) => Ok(steps),
             _ => Err(Failed::DeadLetters(STOPPING.to_owned())),
         }
-    }
-
-    /// Records the deletion in the shards' logs.
-    async fn erase(&self, rows: &PeerDeleteFilter) -> Result<(), Failed> {
-        // Shards remember ids by actor. Without one, they forget all of the tenant's archived events.
-        let selection = DeletedRows::of(rows);
-        let mut keys = selection.keys();
-        let has_traces = keys.iter().any(|(column, _)| *column == Column::TraceId);
-        keys.retain(|(column, _)| matches!(column, Column::ActorId | Column::AnonymousId));
-        keys.dedup_by_key(|(_, ids)| *ids);
-        let mut actors = Vec::from_iter(
-            keys.iter()
-                .flat_map(|(_, ids)| *ids)
-                .map(|id| Some(id.as_str())),
-        );
-        if has_traces || !(1..=ERASURES_MAX).contains(&actors.len()) {
-            actors = vec![None];
-        }
-        let in_shard = async |shard: &ShardHandle| {
-            for actor in &actors {
-                shard
-                    .erase(&rows.tenant, *actor)
-                    .await
-                    .map_err(|error| Failed::Erasure(shard.id(), error))?;
-            }
-            Ok(())
-        };
-        join_all(self.shards.all().iter().map(in_shard))
-            .await
-            .into_iter()
-            .collect()
     }
 }

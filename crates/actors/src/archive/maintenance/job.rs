@@ -76,6 +76,8 @@ pub(super) struct Job {
     pub(super) stored: Option<MaintenanceJob>,
     /// Of a deletion, once it is read.
     pub(super) rows: Option<Arc<PeerDeleteFilter>>,
+    /// Whether the next round of a deletion only ends it.
+    pub(super) is_cancelled: bool,
     pub(super) clients: Vec<oneshot::Sender<Vec<UpkeepStep>>>,
     pub(super) run: Run,
 }
@@ -106,6 +108,7 @@ impl Job {
             },
             stored: None,
             rows: None,
+            is_cancelled: false,
             clients: Vec::new(),
             run: Run::default(),
         }

@@ -1,5 +1,6 @@
 //! Decides which job has the next round, and keeps the records of the jobs.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -15,7 +16,7 @@ use watershed_schema::proto::{PeerDeleteFilter, UpkeepStep};
 
 use super::job::{Job, Kind, Run};
 use super::work::{Failed, Next, UNDELETED_MAX, Work};
-use super::{FIRST_MAX, Mandate, Request, Shared};
+use super::{DELETION_CANCELLED, FIRST_MAX, Mandate, Request, Shared, Wanted};
 use crate::archive::check::LakeCheck;
 use crate::archive::merging::OtherNodes;
 use crate::archive::{ArchiverMessage, TICK};
@@ -37,12 +38,14 @@ const REASON_CHARS_MAX: usize = 1_000;
 #[derive(Debug, thiserror::Error)]
 enum NotStarted {
     #[error(
-        "too many deletions are unfinished, limit {TENANT_DELETIONS_MAX} for a tenant and {DELETIONS_MAX} in all: put many ids into one"
+        "the deletion did not start: too many deletions are unfinished, limit {TENANT_DELETIONS_MAX} for a tenant and {DELETIONS_MAX} in all: put many ids into one"
     )]
     TooMany,
-    #[error(transparent)]
+    #[error("{DELETION_CANCELLED}")]
+    Cancelled,
+    #[error("the deletion did not start: {0}")]
     Record(#[from] ObjectError),
-    #[error(transparent)]
+    #[error("the deletion did not start: {0}")]
     Request(#[from] watershed_lake::LakeError),
 }
 
@@ -55,6 +58,8 @@ pub(crate) struct Scheduler {
     epoch: Option<Epoch>,
     /// Deletions are in the order of their requests.
     jobs: Vec<Job>,
+    /// The ids of the last cancelled deletions, which a request that is resumed must not start again.
+    cancelled: VecDeque<String>,
 }
 
 impl Scheduler {
@@ -83,6 +88,7 @@ impl Scheduler {
             started,
             epoch: None,
             jobs: Vec::new(),
+            cancelled: VecDeque::new(),
         }
     }
 
@@ -107,7 +113,11 @@ impl Scheduler {
         let (mandate, epoch) = (shared.mandate.borrow().clone(), self.control.epoch());
         if let Mandate::Refuse(reason) = &mandate {
             for request in requests() {
-                drop(request.reply.send(vec![request.kind.failed(reason)]));
+                drop(
+                    request
+                        .reply
+                        .send(vec![request.wanted.kind().failed(reason)]),
+                );
             }
             for job in &mut self.jobs {
                 job.reply(&[job.kind.failed(reason)]);
@@ -178,46 +188,64 @@ impl Scheduler {
         &mut self.jobs[at]
     }
 
-    async fn accept(&mut self, Request { kind, rows, reply }: Request) {
-        let Some(rows) = rows else {
-            // The job starts again, to cover all that is there now.
-            let job = self.regular(kind);
-            job.run = Run {
-                total: std::mem::take(&mut job.run.total),
-                ..Run::default()
-            };
-            job.due = job.due.min(Instant::now());
-            return job.clients.push(reply);
-        };
-        for earlier in self
-            .jobs
-            .iter_mut()
-            .filter(|job| job.record.tenant == rows.tenant)
-        {
-            earlier.due = earlier.due.min(Instant::now());
-        }
-        if let Some(same) = self
-            .jobs
-            .iter_mut()
-            .find(|job| job.rows.as_deref() == Some(&rows))
-        {
-            // There may be new dead letters.
-            same.run.filter = None;
-            return same.clients.push(reply);
-        }
-        match Box::pin(self.store_deletion(rows)).await {
-            Ok(job) => self.jobs.push(Job {
-                clients: vec![reply],
-                ..job
-            }),
-            Err(error) => drop(reply.send(vec![
-                kind.failed(&format!("the deletion did not start: {error}")),
-            ])),
+    async fn accept(&mut self, Request { wanted, reply }: Request) {
+        match wanted {
+            Wanted::Regular(kind) => {
+                // The job starts again, to cover all that is there now.
+                let job = self.regular(kind);
+                job.run = Run {
+                    total: std::mem::take(&mut job.run.total),
+                    ..Run::default()
+                };
+                job.due = job.due.min(Instant::now());
+                job.clients.push(reply);
+            }
+            Wanted::Delete(rows) => match Box::pin(self.deletion(rows)).await {
+                Ok(job) => job.clients.push(reply),
+                Err(error) => drop(reply.send(vec![Kind::Deletion.failed(&error.to_string())])),
+            },
+            Wanted::Cancel(_) => {
+                let Some(job) = self.jobs.iter_mut().find(|job| wanted.cancels(&job.record)) else {
+                    return drop(reply.send(Vec::new()));
+                };
+                (job.is_cancelled, job.due) = (true, job.due.min(Instant::now()));
+                job.clients.push(reply);
+                self.cancelled.push_front(job.record.id.clone());
+                self.cancelled.truncate(DELETIONS_MAX);
+            }
         }
     }
 
+    /// The job with the request's id or with its rows, or else a new one.
+    async fn deletion(&mut self, mut rows: PeerDeleteFilter) -> Result<&mut Job, NotStarted> {
+        let (id, mut same) = (std::mem::take(&mut rows.id), None);
+        if self.cancelled.contains(&id) {
+            return Err(NotStarted::Cancelled);
+        }
+        for (at, job) in self.jobs.iter_mut().enumerate() {
+            if job.record.tenant == rows.tenant && !job.is_cancelled {
+                job.due = job.due.min(Instant::now());
+                if job.record.id == id {
+                    // The last committer may have ended before it stored the request.
+                    job.rows = Some(Arc::new(rows.clone()));
+                }
+                // Its next round reports a failure.
+                self.work.read_request(job).await.ok();
+                same = same.or((job.rows.as_deref() == Some(&rows)).then_some(at));
+            }
+        }
+        let at = same.unwrap_or(self.jobs.len());
+        if same.is_none() {
+            let job = self.store_deletion(id, rows).await?;
+            self.jobs.push(job);
+        }
+        // There may be new dead letters.
+        self.jobs[at].run.filter = None;
+        Ok(&mut self.jobs[at])
+    }
+
     /// The record comes first and goes last, so no request stays in the lake without one.
-    async fn store_deletion(&self, rows: PeerDeleteFilter) -> Result<Job, NotStarted> {
+    async fn store_deletion(&self, id: String, rows: PeerDeleteFilter) -> Result<Job, NotStarted> {
         let all = self.jobs.iter().filter(|job| job.kind == Kind::Deletion);
         let of_tenant = all
             .clone()
@@ -227,7 +255,12 @@ impl Scheduler {
             return Err(NotStarted::TooMany);
         }
         let mut job = Job::new(Kind::Deletion);
-        (job.record.id, job.record.tenant) = (Uuid::now_v7().to_string(), rows.tenant.clone());
+        let id = if id.is_empty() {
+            Uuid::now_v7().to_string()
+        } else {
+            id
+        };
+        (job.record.id, job.record.tenant) = (id, rows.tenant.clone());
         self.record(&mut job, true).await?;
         if job.stored.is_some()
             && let Err(error) = self
@@ -250,6 +283,7 @@ impl Scheduler {
         let is_ready = |at: &usize| {
             let (job, earlier) = (&self.jobs[*at], &self.jobs[..*at]);
             let is_behind = job.kind == Kind::Deletion
+                && !job.is_cancelled
                 && earlier
                     .iter()
                     .any(|one| one.record.tenant == job.record.tenant);
@@ -267,6 +301,7 @@ impl Scheduler {
             record: job.record.clone(),
             stored: job.stored.clone(),
             rows: job.rows.clone(),
+            is_cancelled: job.is_cancelled,
             ..Job::new(kind)
         };
         let ((_running, dropped), runtime) =
@@ -282,10 +317,12 @@ impl Scheduler {
                         sleep(TICK).await;
                     }
                 };
+                let (record, may_cancel) = (job.record.clone(), !job.is_cancelled);
                 tokio::select! {
                     biased;
                     _ = dropped => None,
                     () = revoked => None,
+                    () = work.shared.cancelled(&record), if may_cancel => None,
                     result = work.round(&mut job, epoch) => Some(result),
                 }
             });
@@ -328,7 +365,8 @@ impl Scheduler {
             expiry.record.undeleted.truncate(UNDELETED_MAX);
             expiry.due = Instant::now();
         }
-        end_run(job, String::new());
+        let failed = job.is_cancelled.then_some(DELETION_CANCELLED);
+        end_run(job, failed.unwrap_or_default().to_owned());
         job.kind.interval(&self.work.maintenance)
     }
 

@@ -29,6 +29,7 @@ fn erasure(tenant: &str, actor: Option<&str>) -> Erasure {
     Erasure {
         tenant: tenant.to_owned(),
         actor_hash: actor.map(actor_hash),
+        only: None,
     }
 }
 

@@ -6,18 +6,41 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use watershed_client::{Client, CountRowsToDeleteResponse, Deletion, MaintenanceJob, UpkeepStep};
+use watershed_client::tonic::Code;
+use watershed_client::{Client, Deletion, DeletionPreview, Error, MaintenanceJob, UpkeepStep};
 
 use crate::out::{self, Failure};
 use crate::time::Time;
-use crate::{Target, progress, text};
+use crate::{Target, loss, progress, text};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+/// The ids without rows that the preview of a deletion names. A dry run names all.
+const UNMATCHED_MAX: usize = 20;
+
+#[derive(Args)]
+#[group(id = "deletion")]
+pub(super) struct Flags {
+    #[command(flatten)]
+    target: Target,
+    #[command(flatten)]
+    rows: Rows,
+    #[command(flatten)]
+    range: Range,
+    /// With persons: also the rows of their traces that name no person, such as a job's spans and logs.
+    #[arg(long)]
+    traces: bool,
+    /// Only show the preview.
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask after the preview. A search with an empty phrase, or that only excludes text, needs it.
+    #[arg(long)]
+    yes: bool,
+}
 
 /// Without any of these: all rows of the tenant.
 #[derive(Args)]
 #[group(multiple = false)]
-pub(super) struct Rows {
+struct Rows {
     /// A user with their anonymous events and replays, or an anonymous id that is not linked. Can be repeated.
     #[arg(long, value_name = "ID")]
     person: Vec<String>,
@@ -41,30 +64,40 @@ pub(super) struct Rows {
         requires = "since"
     )]
     search: Option<String>,
+    /// The rows that have exactly this text in any column, such as a leaked secret; `-` reads it from standard input.
+    #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
+    text: Option<String>,
 }
 
 #[derive(Args)]
-pub(super) struct Range {
-    /// With --search: from this time on (2d, 2026-03-01).
+struct Range {
+    /// With --search or --text: from this time on (2d, 2026-03-01).
     #[arg(long, visible_alias = "from", value_name = "TIME")]
     since: Option<Time>,
-    /// With --search: up to this time; a date includes that day. The default is now.
+    /// With --search or --text: up to this time; a date includes that day. A search ends now by default.
     #[arg(long, value_name = "TIME")]
     to: Option<Time>,
 }
 
 impl Range {
-    fn matching<'a>(&self, search: &'a str) -> anyhow::Result<Deletion<'a>> {
+    fn resolve_us(&self) -> anyhow::Result<[Option<i64>; 2]> {
         let from = self.since.map(Time::resolve).transpose()?;
         let to = self.to.map(|to| to.as_end()?.resolve()).transpose()?;
-        let [from_us, to_us] =
-            [from, to].map(|time| time.unwrap_or_else(chrono::Utc::now).timestamp_micros());
-        Ok(Deletion::Matching {
-            search,
-            from_us,
-            to_us,
-        })
+        Ok([from, to].map(|time| time.map(|time| time.timestamp_micros())))
     }
+}
+
+/// One line from a terminal, or else all input; without the last line break.
+fn read_text() -> std::io::Result<String> {
+    let (stdin, mut text) = (std::io::stdin(), String::new());
+    if stdin.is_terminal() {
+        out::print_note("enter the text:");
+        stdin.read_line(&mut text)?;
+    } else {
+        text = std::io::read_to_string(stdin)?;
+    }
+    let line = text.strip_suffix("\r\n").or(text.strip_suffix('\n'));
+    Ok(line.unwrap_or(&text).to_owned())
 }
 
 fn read_ids(file: &Path) -> Result<Vec<String>, Failure> {
@@ -76,13 +109,15 @@ fn read_ids(file: &Path) -> Result<Vec<String>, Failure> {
     ids.map_err(|error| Failure::usage(&format!("{}: {error}", file.display())))
 }
 
-pub(super) async fn run(
-    target: &Target,
-    rows: Rows,
-    range: Range,
-    with_traces: bool,
-    dry_run: bool,
-) -> Result<Vec<UpkeepStep>, Failure> {
+pub(super) async fn run(flags: Flags) -> Result<Vec<UpkeepStep>, Failure> {
+    let Flags {
+        target,
+        rows,
+        range,
+        traces: with_traces,
+        dry_run,
+        yes,
+    } = flags;
     if target.tenant.is_none() {
         return Err(Failure::usage(
             "--tenant must be given: there is no default for deletion",
@@ -96,15 +131,41 @@ pub(super) async fn run(
         .actors_from
         .as_deref()
         .map_or(Ok(rows.actor), read_ids)?;
+    // An empty variable without quotes leaves the next flag in the place of the value.
+    if let Some(flag @ ("--dry-run" | "--yes")) = rows.text.as_deref().or(rows.search.as_deref()) {
+        return Err(Failure::usage(&format!("a value is missing before {flag}")));
+    }
+    let secret = match rows.text {
+        Some(text) if text == "-" => Some(read_text()?),
+        text => text,
+    };
+    let [from_us, to_us] = range.resolve_us().map_err(Failure::Usage)?;
     let (flag, deletion) = match (&persons[..], &actors[..], &rows.import) {
         ([], ..) if with_traces => {
             return Err(Failure::usage("--traces needs --person or --persons-from"));
         }
         _ if let Some(search) = &rows.search => {
-            ("--search", range.matching(search).map_err(Failure::Usage)?)
+            let now_us = chrono::Utc::now().timestamp_micros();
+            let [from_us, to_us] = [from_us, to_us].map(|at_us| at_us.unwrap_or(now_us));
+            (
+                "--search",
+                Deletion::Matching {
+                    search,
+                    from_us,
+                    to_us,
+                },
+            )
         }
+        _ if let Some(text) = &secret => (
+            "--text",
+            Deletion::Text {
+                text,
+                from_us,
+                to_us,
+            },
+        ),
         _ if range.since.or(range.to).is_some() => {
-            return Err(Failure::usage("--since and --to need --search"));
+            return Err(Failure::usage("--since and --to need --search or --text"));
         }
         _ if with_traces => ("--person", Deletion::PersonsWithTraces(&persons)),
         ([id], ..) => ("--person", Deletion::Person(id)),
@@ -118,39 +179,116 @@ pub(super) async fn run(
         .iter()
         .chain(&actors)
         .chain(&rows.import)
+        .chain(&secret)
         .any(String::is_empty)
     {
         return Err(Failure::usage(&format!("{flag} must not be empty")));
     }
     let client = target.connect().await?;
-    if !dry_run {
-        // Afterwards, nothing leads to the rows that stay. The deletion reports its own failures.
-        if !persons.is_empty()
-            && let Ok(counts) = client.count_deleted_by(deletion).await
-        {
-            note_what_stays(&counts);
-        }
-        return tokio::select! {
-            steps = client.delete(deletion) => Ok(steps?),
-            never = show_progress(&client) => match never {},
-        };
+    if dry_run {
+        show(&preview(&client, deletion).await?, true)?;
+        return Ok(Vec::new());
     }
-    let counts = client.count_deleted_by(deletion).await?;
-    note_what_stays(&counts);
-    let CountRowsToDeleteResponse {
-        lake_rows,
-        hot_rows,
-        dead_letter_rows,
-        ..
-    } = counts;
-    out::data(&format!(
-        "{} rows would be deleted: {lake_rows} in the lake, {hot_rows} in the hot tier, {dead_letter_rows} in dead letters\n",
-        lake_rows + hot_rows + dead_letter_rows
-    ))?;
-    Ok(Vec::new())
+    delete(&client, deletion, yes).await
 }
 
-fn note_what_stays(counts: &CountRowsToDeleteResponse) {
+/// Shows the preview, asks, and deletes.
+async fn delete(
+    client: &Client,
+    deletion: Deletion<'_>,
+    yes: bool,
+) -> Result<Vec<UpkeepStep>, Failure> {
+    let mut doubt = String::new();
+    match preview(client, deletion).await {
+        Ok(preview) => {
+            show(&preview, false)?;
+            doubt = preview.needs_confirmation;
+        }
+        Err(error) if is_refusal(&error) => return Err(error.into()),
+        // It reads more than the deletion, which reports its own failures.
+        Err(error) => out::print_note(&format!("there is no preview: {error}")),
+    }
+    let needs_yes = !doubt.is_empty();
+    if needs_yes && !yes {
+        return Err(Failure::usage(&format!(
+            "--search: {doubt}; nothing was deleted, add --yes if you mean that"
+        )));
+    }
+    loss::confirm("Delete them permanently?", yes).await?;
+    let delete = async {
+        match needs_yes {
+            true => client.delete_confirmed(deletion).await,
+            false => client.delete(deletion).await,
+        }
+    };
+    tokio::select! {
+        steps = delete => Ok(steps?),
+        never = show_progress(client) => match never {},
+    }
+}
+
+/// Whether the deletion would fail in the same way as its preview.
+fn is_refusal(error: &Error) -> bool {
+    let codes = [
+        Code::InvalidArgument,
+        Code::PermissionDenied,
+        Code::Unauthenticated,
+    ];
+    !matches!(error, Error::Status(status) if !codes.contains(&status.code()))
+}
+
+/// A node before release 0.1.4 has only the counts.
+async fn preview(client: &Client, deletion: Deletion<'_>) -> Result<DeletionPreview, Error> {
+    match client.preview_deletion(deletion).await {
+        Err(Error::Status(status)) if status.code() == Code::Unimplemented => Ok(DeletionPreview {
+            counts: Some(client.count_deleted_by(deletion).await?),
+            ..DeletionPreview::default()
+        }),
+        preview => preview,
+    }
+}
+
+/// Only the total of a dry run is data.
+fn show(preview: &DeletionPreview, is_dry_run: bool) -> std::io::Result<()> {
+    let counts = preview.counts.clone().unwrap_or_default();
+    let (lake, hot, dead) = (counts.lake_rows, counts.hot_rows, counts.dead_letter_rows);
+    let total = format!(
+        "{} rows would be deleted: {lake} in the lake, {hot} in the hot tier, {dead} in dead letters",
+        lake + hot + dead
+    );
+    match is_dry_run {
+        true => out::data(&format!("{total}\n"))?,
+        false => out::print_note(&total),
+    }
+    let details = preview.loss.as_ref().map(loss::describe);
+    details
+        .unwrap_or_default()
+        .lines()
+        .for_each(out::print_note);
+    let ids = &preview.unmatched_ids;
+    if !ids.is_empty() {
+        let shown = if is_dry_run { ids.len() } else { UNMATCHED_MAX };
+        // The escapes show what looks equal, such as a letter with a combining mark.
+        let names = Vec::from_iter(ids.iter().take(shown).map(|id| format!("{id:?}")));
+        out::print_note(&format!(
+            "no row has {} of the ids: {}{}",
+            ids.len(),
+            names.join(", "),
+            if ids.len() > shown { ", …" } else { "" }
+        ));
+    }
+    if !preview.text_left.is_empty() {
+        let columns = preview.text_left.iter();
+        let columns = Vec::from_iter(columns.map(|(name, rows)| format!("{name} ({rows})")));
+        out::print_note(&format!(
+            "the text stays in rows that the search does not select, in these columns: {}; --text deletes every row that has it",
+            text::plain(&columns.join(", "))
+        ));
+    }
+    if is_dry_run && !preview.needs_confirmation.is_empty() {
+        let doubt = &preview.needs_confirmation;
+        out::print_note(&format!("the search needs --yes: {doubt}"));
+    }
     if counts.trace_rows_left > 0 {
         out::print_note(&format!(
             "{} rows of their traces name no person and stay; --traces deletes them too, but only together with the person",
@@ -163,14 +301,21 @@ fn note_what_stays(counts: &CountRowsToDeleteResponse) {
             text::plain(&counts.users_left.join(", "))
         ));
     }
+    Ok(())
 }
 
 /// Shows the tenant's running deletion, which is this one or one that it waits for.
 async fn show_progress(client: &Client) -> Infallible {
-    let mut shown = String::new();
+    let (mut shown, mut named) = (String::new(), String::new());
     loop {
         tokio::time::sleep(PROGRESS_INTERVAL).await;
         let jobs = client.deletions().await.unwrap_or_default();
+        if let Some(job) = jobs.first().filter(|job| job.id != named) {
+            named.clone_from(&job.id);
+            out::print_note(&format!(
+                "the deletion {named} goes on if this command ends; `watershed lake deletions --cancel` stops it"
+            ));
+        }
         let line = jobs.first().filter(|job| job.files_left > 0).map(describe);
         if let Some(line) = line.filter(|line| *line != shown) {
             if std::io::stderr().is_terminal() {
@@ -199,9 +344,10 @@ pub(super) async fn list(target: &Target) -> Result<(), Failure> {
         let started = chrono::DateTime::from_timestamp_micros(job.started_us).unwrap_or_default();
         let started = started.format("%FT%TZ");
         out::data(&format!(
-            "{started}\t{}\t{}\n",
+            "{started}\t{}\t{}\t{}\n",
             describe(&job),
-            text::plain(&job.failed)
+            text::plain(&job.failed),
+            text::plain(&job.id)
         ))?;
     }
     Ok(())

@@ -159,8 +159,8 @@ impl DeleteFilter {
         };
         Some(Mark {
             rule,
-            sequence: 0,
             at_us,
+            ..Mark::default()
         })
     }
 

@@ -93,16 +93,16 @@ impl Runner {
                 .into_bytes();
             let evaluator = Arc::clone(&self.evaluator);
             self.running.insert(Job::StoreTransitions);
-            self.jobs.spawn(async move {
+            self.jobs.spawn(self.writers.track_future(async move {
                 Done::StoredTransitions(ids, evaluator.store("/v1/native", body).await)
-            });
+            }));
         }
         if !self.points.is_empty() && self.is_free(&Job::StorePoints, now) {
             let (body, evaluator) = (self.points.clone(), Arc::clone(&self.evaluator));
             self.running.insert(Job::StorePoints);
-            self.jobs.spawn(async move {
+            self.jobs.spawn(self.writers.track_future(async move {
                 Done::StoredPoints(body.len(), evaluator.store(WRITE_PATH, body).await)
-            });
+            }));
         }
     }
 

@@ -60,7 +60,10 @@ impl Runner {
             // A rule that fails or is slow would run on both nodes.
             let is_quick = !is_slow && self.state.rules[&all[0].rule.key].error.is_empty();
             let group = is_quick.then(|| self.group.clone());
+            let records = all.iter().any(|due| due.rule.is_recording());
+            let writer = records.then(|| self.writers.token());
             self.jobs.spawn(async move {
+                let _writer = writer;
                 Done::Evaluated(
                     at_ms,
                     jobs::evaluate(&evaluator, &tenant, all, group, to_ms, is_slow).await,
