@@ -144,3 +144,9 @@ test("an attribute is offered for removal only if its path takes nothing else", 
   const offered = attributes.filter(({ is_removable }) => is_removable).map(({ name }) => name);
   assert.deepEqual([attributes.length, offered.sort()], [keys.length, ["attributes.body", "attributes.peer.service"]]);
 });
+
+test("the word template stays text where it is no field", async () => {
+  const texts = ["template=a", "template::render", "Template:b"];
+  const lines = texts.map((text) => line(`in ${text}`));
+  for (const [at, text] of texts.entries()) assert.deepEqual(await kept(lines, `NOT ${text}`), [at]);
+});

@@ -62,8 +62,9 @@ impl Field {
     }
 }
 
+/// `template=a` and `template::render` stay text: stored rules may have them.
 pub(super) fn is_known(name: &str) -> bool {
-    find(name).is_some()
+    find(name).is_some_and(|field| field.column != TEMPLATE_FIELD)
 }
 
 /// Whether a term of this field looks for a part of the log message.
