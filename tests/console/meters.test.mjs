@@ -3,12 +3,13 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
+import { afterEach, test } from "node:test";
 import { promisify } from "node:util";
-import { BINARY, eventually, startCluster, startServer, temporaryFolder } from "./support/server.mjs";
+import { BINARY, eventually, killServers, startCluster, startServer, temporaryFolder } from "./support/server.mjs";
 import { avoidMidnight, DROP_DEBUG, inLedger, lines, usageOf } from "./support/usage.mjs";
 
 await avoidMidnight();
+afterEach(killServers);
 
 const send = (node, count, dropped) => node.json("/v1/native", lines(count, dropped));
 async function assertSpent(node, message) {
@@ -28,7 +29,6 @@ test("a quota and usage keep the counts of a replaced node, also before a ledger
   await eventually(async () => assert((await nodes[2].request("/readyz")).ok));
   for (const node of nodes) await assertSpent(node, /used 900 of its 900/);
   for (const node of nodes) await eventually(async () => assert.deepEqual(await usageOf(node), [900, 0, 900]));
-  await Promise.all(nodes.map((node) => node.kill()));
 });
 
 test("usage and a quota continue after a restore from the lake, and after the loss of saved counts", async () => {
@@ -60,5 +60,4 @@ test("usage and a quota continue after a restore from the lake, and after the lo
   await node.stop();
   node = await startServer({ ...settings, data_dir });
   assert.deepEqual(await usageOf(node), [5650, 450, 5200], "saved counts that the ledger has too count once");
-  await node.kill();
 });

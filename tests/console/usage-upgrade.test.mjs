@@ -2,14 +2,15 @@
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { test } from "node:test";
+import { afterEach, test } from "node:test";
 import { keepsRule, randomId, SAMPLED, spansOf } from "./support/sampling.mjs";
-import { BINARY, eventually, startCluster, startServer, temporaryFolder } from "./support/server.mjs";
+import { BINARY, eventually, killServers, startCluster, startServer, temporaryFolder } from "./support/server.mjs";
 import { avoidMidnight, DROP_DEBUG, inLedger, lines, usageOf } from "./support/usage.mjs";
 
 const binary = process.env.RELEASED_BINARY;
 assert(binary, "RELEASED_BINARY is not set");
 await avoidMidnight();
+afterEach(killServers);
 
 const as = (tenant) => ({ "x-scope-orgid": tenant });
 
@@ -61,7 +62,6 @@ test("counts stay single, traces whole and weights right in each step", async ()
   for (const node of nodes) await post(node, "logs", "policy/preview", ping);
   const expected = ids.filter((id) => id.slice(-14) >= "e").sort();
   assert.deepEqual((await sendToAll(3)).map(idsOf), Array(3).fill(expected));
-  await Promise.all(nodes.map((node) => node.kill()));
 });
 
 test("the templates that release 0.1.3 has stored in a file are not used", async () => {
@@ -71,7 +71,7 @@ test("the templates that release 0.1.3 has stored in a file are not used", async
   const logs = () => lines(5000).map((line, n) => ({ ...line, timestamp, log_message: `{"n":${n},"msg":"hit"}` }));
   for (let file = 0; file < 2; file++) {
     await old.send(logs());
-    await old.cli("lake", "delete", "--actor", "archives all events");
+    await old.cli("lake", "delete", "--tenant", "default", "--actor", "archives all events");
   }
   await eventually(async () => {
     await old.cli("lake", "maintain");
@@ -83,5 +83,4 @@ test("the templates that release 0.1.3 has stored in a file are not used", async
   await node.send(logs());
   const sql = "SELECT log_template(log_message) AS template, count(*) AS n FROM events GROUP BY 1";
   assert.deepEqual(await node.sql(sql), [{ template: "hit", n: 15_000 }]);
-  await node.kill();
 });

@@ -21,8 +21,11 @@ export const BINARY = resolve(process.env.TEST_BINARY ?? join(TARGET, "debug/wat
 const scratch = mkdtempSync(join(tmpdir(), "watershed-console-"));
 /** @type {import("node:child_process").ChildProcess[]} */
 const children = [];
-process.on("exit", () => {
+export function killServers() {
   for (const child of children) child.kill("SIGKILL");
+}
+process.on("exit", () => {
+  killServers();
   rmSync(scratch, { recursive: true, force: true, maxRetries: 5 });
 });
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));

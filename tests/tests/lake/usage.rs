@@ -14,8 +14,8 @@ async fn ledger_is_read_once_and_a_failing_bucket_is_reported_before_its_retries
     let (world, dir) = (World::start().await, tempfile::tempdir().expect("a folder"));
     let settings = [
         ("WATERSHED_LAKE_USAGE_INTERVAL", "1h"),
-        ("WATERSHED_LAKE_S3_RETRY_TIMEOUT", "1h"),
-        ("WATERSHED_QUERY_DEADLINE", "1h"),
+        ("WATERSHED_LAKE_S3_RETRY_TIMEOUT", "5m"),
+        ("WATERSHED_QUERY_DEADLINE", "5m"),
     ];
     let node = world.node(dir.path(), &settings);
     let (client, exporter) = (node.client().await, Exporter::connect(&node.grpc).await);
