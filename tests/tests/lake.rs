@@ -2,6 +2,7 @@
 
 mod cache;
 mod catalogs;
+mod copies;
 mod crash;
 mod dead_letters;
 mod deletion;
