@@ -20,7 +20,8 @@ async fn send(client: &Client, events: impl IntoIterator<Item = Value>) -> u64 {
 /// A log line with these further columns.
 fn line(id: &str, more: &Value) -> Value {
     let mut event = json!({ "id": id, "event_type": "log", "event_name": "line" });
-    (event.as_object_mut().unwrap()).extend(more.as_object().unwrap().clone());
+    (event.as_object_mut().expect("an object"))
+        .extend(more.as_object().expect("an object").clone());
     event
 }
 
@@ -37,5 +38,8 @@ fn removed(steps: &[UpkeepStep]) -> u64 {
 fn delete(server: &Server, flags: &[&str]) -> (i32, String) {
     let (out, output) = server.cli(&[&["lake", "delete", "--tenant=default"], flags].concat());
     let notes = String::from_utf8_lossy(&output.stderr);
-    (output.status.code().unwrap(), format!("{notes}{out}"))
+    (
+        output.status.code().expect("an exit code"),
+        format!("{notes}{out}"),
+    )
 }

@@ -60,15 +60,19 @@ async fn audit_has_a_deletion_that_its_node_does_not_survive() {
 
 /// The committer ends while it pauses at this fail point; the request was sent to another node.
 async fn total_after_fail_over(fail_point: &'static str) {
-    let dir = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().expect("works");
     let mut cluster = Cluster::start_with(dir.path(), 3, &[("FAILPOINTS", fail_point)]);
     let nodes = cluster.settled(0).await.nodes;
-    let committer = &nodes.iter().find(|node| node.controller).unwrap().address;
+    let committer = &nodes
+        .iter()
+        .find(|node| node.controller)
+        .expect("works")
+        .address;
     let committer = cluster
         .addresses()
         .iter()
         .position(|address| address == committer)
-        .unwrap();
+        .expect("works");
     let client = cluster.node((committer + 1) % 3).client().await;
     send(&client, events()).await;
     let caller = client.clone();
@@ -82,7 +86,7 @@ async fn total_after_fail_over(fail_point: &'static str) {
         .await;
     }
     cluster.kill(committer);
-    let steps = deletion.await.unwrap().unwrap();
+    let steps = deletion.await.expect("works").expect("works");
     assert!(
         removed(&steps) == 20 && steps[0].files_removed > 0,
         "{steps:?}"
