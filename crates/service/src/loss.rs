@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use arrow::array::{Array as _, AsArray as _, RecordBatch};
+use arrow::array::{Array, AsArray as _, RecordBatch};
 use arrow::datatypes::Int64Type;
 use futures::TryStreamExt as _;
 use watershed_access::{Caller, Refusal};
@@ -42,8 +42,7 @@ pub(crate) struct Texts<'a>(&'a RecordBatch, usize);
 
 impl<'a> Texts<'a> {
     pub(crate) fn get(self, name: &str) -> Option<&'a str> {
-        let texts = self.0.column_by_name(name)?.as_string::<i32>();
-        texts.is_valid(self.1).then(|| texts.value(self.1))
+        text_at(self.0.column_by_name(name)?, self.1)
     }
 
     fn owned(self, name: &str) -> String {
@@ -54,6 +53,16 @@ impl<'a> Texts<'a> {
         let numbers = self.0.column(column).as_primitive::<Int64Type>();
         numbers.value(self.1)
     }
+}
+
+/// A text of a result. Columns are strings, and some functions return views.
+pub(crate) fn text_at(texts: &dyn Array, row: usize) -> Option<&str> {
+    texts
+        .is_valid(row)
+        .then(|| match texts.as_string_view_opt() {
+            Some(views) => views.value(row),
+            None => texts.as_string::<i32>().value(row),
+        })
 }
 
 impl Candidates<'_> {

@@ -162,7 +162,7 @@ impl Service {
         );
         self.each_batch(caller, sql, Vec::new(), |batch| {
             for (column, values) in text::columns().zip(batch.columns()) {
-                let values = values.as_string::<i32>().iter().flatten();
+                let values = (0..values.len()).filter_map(|row| loss::text_at(values, row));
                 for _ in values.filter(|value| text.is_in(value.as_bytes())) {
                     *left.entry(column.name().to_owned()).or_default() += 1;
                 }

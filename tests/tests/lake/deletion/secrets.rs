@@ -125,6 +125,7 @@ async fn search_names_where_its_text_stays_and_text_takes_all_without_a_record()
 async fn text_is_found_in_every_column_and_in_its_encodings() {
     let node = People::start(&[]);
     let client = node.client("default").await;
+    // The node fills these itself.
     let own = [
         Column::Id,
         Column::Ns,
@@ -132,6 +133,8 @@ async fn text_is_found_in_every_column_and_in_its_encodings() {
         Column::BatchId,
         Column::Day,
         Column::EventSource,
+        Column::MetricSeries,
+        Column::Visibility,
     ];
     let columns = Column::ALL.iter().filter(|column| !own.contains(column));
     let events = Vec::from_iter(columns.filter_map(|column| {
