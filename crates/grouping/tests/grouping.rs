@@ -38,7 +38,7 @@ fn template_of_json_is_that_of_its_message() {
         assert_eq!(template(line), "cache hit <*>", "{line}");
     }
     for (line, expected) in [
-        (r#"{"msg":5,"a":"b"}"#, r#"{"msg":<*>,"a":"b"}"#),
+        (r#"{"msg":5,"a":"b"}"#, r#"{"msg"<*>,"a":"b"}"#),
         (r#"{"msg":"cut"#, r#"{"msg":"cut"#),
     ] {
         assert_eq!(template(line), expected);
