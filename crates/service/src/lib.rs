@@ -25,7 +25,6 @@ mod metrics;
 mod objects;
 mod panels;
 mod policies;
-mod quota;
 mod reader;
 mod reports;
 mod reserved;
@@ -122,7 +121,7 @@ pub struct Service {
     /// That of the notifier, which does not change.
     external_url: Arc<str>,
     policies: Arc<enforcement::Cache>,
-    quotas: Arc<quota::Quotas>,
+    quotas: Arc<usage::Quotas>,
     map_cache: source_maps::Cache,
     usage_sources: usage::Sources,
 }

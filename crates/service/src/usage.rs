@@ -4,6 +4,7 @@
 //! watermark, so they equal SQL's counts. Received ones come from the meters of the nodes.
 
 mod ledgers;
+mod quota;
 mod recorder;
 mod sources;
 
@@ -20,7 +21,8 @@ use watershed_usage::{Counts, Day, Tally};
 
 use crate::Service;
 use crate::failure::Failures;
-use crate::quota::Use;
+pub(crate) use quota::Quotas;
+use quota::Use;
 pub(crate) use recorder::load_meter;
 use sources::Reading;
 pub(crate) use sources::Sources;

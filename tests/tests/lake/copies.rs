@@ -1,4 +1,4 @@
-//! What a rule removes or drops, or a deletion takes, is in no column of any source's rows.
+//! A value that a rule removes or drops, or a deletion takes, is in no column of any source's rows.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 

@@ -78,7 +78,7 @@ impl Deleted {
 }
 
 impl Lake {
-    /// What a stored deletion has removed, on whichever nodes. Each commit records it, and the marks
+    /// The total that a stored deletion has removed on all nodes. Each commit records it, and the marks
     /// of later deletions displace it.
     ///
     /// # Errors

@@ -18,7 +18,7 @@ pub(super) struct Place {
     pub(super) keys: Vec<&'static str>,
 }
 
-/// How a place is related to its origins.
+/// The relation of a place to its origins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Link {
     /// It has the value of one of them, possibly in another form.

@@ -32,7 +32,7 @@ struct Step<'a> {
 }
 
 impl Step<'_> {
-    /// What it names below a place. An empty pattern is all of it.
+    /// The patterns that it has below a place. An empty pattern is all of it.
     fn below(&self, place: &Place) -> Vec<&str> {
         match self.path.column == place.path.column {
             true => self.path.below(&place.keys),
@@ -186,7 +186,7 @@ fn same(copy: &'static Copy, step: &Step<'_>, facts: &mut Facts<'_, '_, '_>) -> 
         reason,
     };
     let (own, mut steps) = (rests(&copy.place), Vec::new());
-    // What a rule names goes with all of its origins, also with those that the source did not prefer.
+    // A field that a rule names goes with all of its origins, also with those that the source did not prefer.
     let is_named = !own.is_empty()
         && step.reason == Reason::Named
         && match copy.link {

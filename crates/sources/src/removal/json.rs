@@ -53,7 +53,7 @@ pub fn object(members: impl IntoIterator<Item = (String, impl AsRef<str>)>) -> S
     json + "}"
 }
 
-/// What becomes of a value.
+/// The result of a change for one value.
 pub(super) enum Fate {
     Stays,
     Goes,

@@ -224,7 +224,7 @@ fn paths_enter_lists() {
 }
 
 #[test]
-fn actions_without_their_targets_are_still_told_apart() {
+fn actions_without_their_targets_keep_distinct_identities() {
     let action =
         |target| json!({"id": "1", "verb": "add", "status": "completed", "target": target});
     let actions = batch(

@@ -1,7 +1,7 @@
 //! The record of a deletion in the shards' logs, by which they forget the ids of its rows.
 //!
-//! The deleted rows are those of the tenant that are archived, but neither in the lake nor in a dead
-//! letter. That holds whichever committers have removed them, and however far a cancelled job came.
+//! The deleted rows are those of the tenant that are archived, but neither in the lake nor in a
+//! dead letter. That holds whichever committers have removed them, and however far a cancelled job came.
 
 use std::collections::BTreeSet;
 

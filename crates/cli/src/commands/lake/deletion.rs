@@ -268,7 +268,7 @@ fn show(preview: &DeletionPreview, is_dry_run: bool) -> std::io::Result<()> {
     let ids = &preview.unmatched_ids;
     if !ids.is_empty() {
         let shown = if is_dry_run { ids.len() } else { UNMATCHED_MAX };
-        // The escapes show what looks equal, such as a letter with a combining mark.
+        // The escapes show what looks equal, such as a character with a combining mark.
         let names = Vec::from_iter(ids.iter().take(shown).map(|id| format!("{id:?}")));
         out::print_note(&format!(
             "no row has {} of the ids: {}{}",

@@ -17,7 +17,7 @@ use watershed_policy::Limits;
 use watershed_schema::TenantId;
 use watershed_usage::{Amount, Day};
 
-use crate::usage::Sources;
+use super::Sources;
 
 const READ_INTERVAL: Duration = Duration::from_secs(2);
 /// The interval for the counts of nodes that are gone, which are in the ledger and in the copies of others.
