@@ -196,13 +196,13 @@ test("a search and a time range delete a secret from both tiers, and nothing els
   assert.equal((await names("leak")).length, 3);
 });
 
-test("a restored backup has the policies", async () => {
+test("a restored backup has the policies", async (t) => {
   const [backup, restored] = [join(folder, "backup"), join(folder, "restored")];
   await server.cli("backup", backup);
   await promisify(execFile)(BINARY, ["restore", backup, "--data-dir", restored], { env: {} });
   const copy = await startServer({ admin_key, data_dir: restored });
+  t.after(copy.kill);
   await copy.json("/v1/native", [event("3 debug", "log", 0, { log_level: "debug" })], as("rules"));
   assert.deepEqual(await sql("rules", "SELECT count(*) AS n FROM events", copy), [{ n: 5 }]);
   assert.match(await copy.cli("policies", "list"), /\*.*page 30d.*rules/s);
-  await copy.kill();
 });

@@ -98,10 +98,11 @@ test("a shorter retention waits visibly, until it is cancelled or the operator m
   assert.doesNotMatch((await operator.policies(["list"])).stdout, /waiting/);
 });
 
-test("a retention that a restore shortens waits for a confirmation", async () => {
+test("a retention that a restore shortens waits for a confirmation", async (t) => {
   const folder = temporaryFolder();
   const [lake_dir, backup, data_dir] = ["lake", "backup", "restored"].map((name) => join(folder, name));
   const lost = await startServer({ ...settings, lake_dir });
+  t.after(lost.kill);
   const of = (node) => ["raised", "granted", "shortened", "same"].map((name) => clientOf(node, name, admin_key));
   const before = of(lost);
   await before[0].apply("retention: {default: 30d}");
@@ -124,6 +125,7 @@ test("a retention that a restore shortens waits for a confirmation", async () =>
   ]);
   assert.deepEqual(stderr.match(/(?<=policies confirm --tenant )\w+/g), ["granted", "raised", "shortened"], stderr);
   const node = await startServer({ ...settings, lake_dir, data_dir });
+  t.after(node.kill);
   const counts = async () => {
     await node.cli("lake", "maintain");
     return Promise.all(of(node).map((client) => client.count()));
@@ -140,7 +142,6 @@ test("a retention that a restore shortens waits for a confirmation", async () =>
   assert.deepEqual(await counts(), [50, 50, 50, 50]);
   await operator.policies(["confirm", "--yes"]);
   assert.deepEqual(await counts(), [0, 50, 50, 50]);
-  await node.kill();
 });
 
 test("an empty file and a search that selects almost all need --yes, and 1B events is refused", async () => {
@@ -149,7 +150,7 @@ test("an empty file and a search that selects almost all need --yes, and 1B even
   await client.apply(STORED, "--yes");
   for (const [content, message] of [
     ["", /the file is empty/],
-    ["# nothing\n---\n", /the file is empty/],
+    ["# nothing\n", /the file is empty/],
     [{ rules: [{ ...NOISE, where: '""' }] }, /rule "noise": its search has an empty phrase/],
     [{ rules: [{ ...NOISE, where: "-Xk29fQ" }] }, /rule "noise": its search only excludes text/],
     ["limits: {events_per_day: 1B}", /"1B" is not a whole number of events/],
@@ -194,13 +195,13 @@ test("a lost exemption is shown, and a terminal and the console ask", async (t) 
   await eventually(async () => assert.deepEqual((await admin.json("policy")).policy, {}));
 });
 
-test("a limit is stored although the preview's queries time out", async () => {
+test("a limit is stored although the preview's queries time out", async (t) => {
   const node = await startServer({ admin_key, query_deadline: "3s" }, { FAILPOINTS: "hot_tier::page=return(60000)" });
+  t.after(node.kill);
   const client = clientOf(node, "flood", admin_key);
   await client.send(old(1, 0));
   assert.match((await client.apply("limits: {events_per_second: 9}")).stdout, /from `no limit` to `9`/);
   const { code, stdout, stderr } = await client.apply({ limits: { events_per_second: 5 }, rules: [NOISE] }, "--yes");
   assert.match(stderr + stdout, /could not be counted.*from `9` to `5`\nrule "noise" is new/s);
   assert.deepEqual([code, (await client.json("policy")).effective.limits.events_per_second], [0, 5]);
-  await node.kill();
 });

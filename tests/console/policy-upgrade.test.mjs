@@ -11,9 +11,10 @@ const NOISE = { name: "noise", where: "event_name:noise", drop: true };
 const BODIES = { name: "bodies", remove: ["attributes.body"] };
 const GRANT = { retention: { default: "2555d" }, limits: { events_per_day: 1000 } };
 
-test("each document goes to its author, and what applies stays", async () => {
+test("each document goes to its author, and what applies stays", async (t) => {
   const settings = { admin_key, data_dir: temporaryFolder(), lake_retention: "30d" };
   const released = await startServer({ ...settings, binary });
+  t.after(released.kill);
   const rules = { rules: [NOISE, BODIES] };
   // The documents that the operator and the tenant store, get, and leave once the tenant deletes its own.
   const cases = {
@@ -32,6 +33,7 @@ test("each document goes to its author, and what applies stays", async () => {
   await released.stop();
 
   const server = await startServer(settings);
+  t.after(server.kill);
   for (const [tenant, [, documents, left]] of Object.entries(cases)) {
     const clients = [admin_key, known[tenant].key].map((key) => clientOf(server, tenant, key));
     for (const [at, client] of clients.entries()) {
@@ -45,11 +47,11 @@ test("each document goes to its author, and what applies stays", async () => {
   await server.cli("lake", "delete", "--tenant", "both", "--actor", "archives all events");
   await server.cli("lake", "maintain");
   assert.equal(await both.count(), 1);
-  await server.kill();
 });
 
-test("an older node obeys both documents, and a shorter retention is refused beside it", async () => {
+test("an older node obeys both documents, and a shorter retention is refused beside it", async (t) => {
   const nodes = await startCluster({ admin_key, binary, shards: 1 });
+  t.after(() => Promise.all(nodes.map((node) => node.kill())));
   const upgrade = async (at) => {
     await nodes[at].stop();
     nodes[at] = await nodes[at].startAgain({ binary: BINARY });
@@ -67,5 +69,4 @@ test("an older node obeys both documents, and a shorter retention is refused bes
   assert.match((await of(0).apply(SHORTER, "--yes")).stderr, /a shorter one needs release 0.1.4 on all nodes/);
   for (const at of [1, 2]) await upgrade(at);
   await eventually(async () => assert.equal((await of(2).json("policy", SHORTER)).waits[0].kept, "2555d"));
-  await Promise.all(nodes.map((node) => node.kill()));
 });
