@@ -161,6 +161,7 @@ test("an empty file and a search that selects almost all need --yes, and 1B even
       assert.equal(code, 1);
     }
   assert.deepEqual((await client.json("policy")).policy, STORED);
+  assert.deepEqual((await client.json("policy/preview", { rules: [{ ...NOISE, where: 'service:""' }] })).warnings, []);
   const { code, stdout } = await client.apply("", "--yes");
   assert.match(stdout, /events_per_day changes from `1000` to `no limit`\nrule "bodies" no longer applies/);
   assert.equal(code, 0);

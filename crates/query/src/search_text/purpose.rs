@@ -14,7 +14,8 @@ pub struct SearchPurpose {
     /// The words and phrases that it wants in any column or in a message. Of those that must occur
     /// together, only the longest.
     pub texts: Vec<String>,
-    /// Whether it has `""`, as an empty variable of a shell leaves it.
+    /// Whether it has `""`, as an empty variable of a shell leaves it. `service:""` does not count: it
+    /// selects only an empty value.
     pub has_empty_phrase: bool,
     /// Whether it only excludes, and free text among that, as a token that begins with `-` does.
     pub only_excludes_text: bool,
@@ -30,7 +31,10 @@ pub fn search_purpose(text: &str) -> Result<SearchPurpose, QueryError> {
         let terms = terms(&node, false);
         Ok(SearchPurpose {
             texts: texts(&node, false),
-            has_empty_phrase: terms.iter().any(|(term, _)| term.value.raw.is_empty()),
+            has_empty_phrase: terms.iter().any(|(term, is_negated)| {
+                let is_part = term.field.is_none_or(|name| is_message(&name.read()));
+                term.value.raw.is_empty() && (is_part || *is_negated || !term.comparison.is_empty())
+            }),
             only_excludes_text: terms.iter().all(|(_, is_negated)| *is_negated)
                 && terms.iter().any(|(term, _)| term.field.is_none()),
         })
