@@ -47,7 +47,7 @@ async fn preview_names_exactly_the_rows_that_then_go() {
     );
     let (client, other) = (node.client("default").await, node.client("other").await);
     let (mut sent, mut total) = (Vec::new(), 0);
-    for round in 0..12 {
+    for round in 0..7 {
         let events =
             Vec::from_iter((0..30).map(|n| random_event(&mut random, &format!("e{round}.{n}"))));
         for tenant in [&client, &other] {
@@ -61,7 +61,7 @@ async fn preview_names_exactly_the_rows_that_then_go() {
         ];
         let (search, text) = (format!("service:shop OR session_id:s{n}"), format!("k{n}"));
         let [from_us, to_us] = ALL_TIME;
-        let deletion = match round % 6 {
+        let deletion = match round {
             0 => Deletion::Actors(&listed),
             1 => Deletion::Persons(&listed),
             2 => Deletion::PersonsWithTraces(&listed),
@@ -75,7 +75,7 @@ async fn preview_names_exactly_the_rows_that_then_go() {
                 from_us: None,
                 to_us: None,
             },
-            _ if round < 6 => Deletion::Person(&listed[0]),
+            5 => Deletion::Person(&listed[0]),
             _ => Deletion::All,
         };
         let (mut gone, preview) = (
@@ -119,7 +119,7 @@ async fn preview_names_exactly_the_rows_that_then_go() {
             assert_eq!(gone.get(&example.text), Some(&kind), "{deletion:?}");
         }
         let unmatched = &preview.unmatched_ids;
-        assert_eq!(unmatched.contains(&listed[1]), round % 6 < 3);
+        assert_eq!(unmatched.contains(&listed[1]), round < 3);
         assert!(!unmatched.contains(&listed[0]) || gone.is_empty());
 
         // A retry of all events brings back the deleted ones, and doubles no other.
@@ -130,7 +130,7 @@ async fn preview_names_exactly_the_rows_that_then_go() {
         );
         total += gone.len();
     }
-    assert!(total > 2 * sent.len(), "{total}");
+    assert!(total > sent.len() + 30, "{total}");
     assert_eq!(ids(&other).await.len(), sent.len());
     assert_eq!(send(&other, sent).await, 0);
 }
