@@ -200,7 +200,7 @@ async fn operations_check_rights_without_a_protocol() {
     let (mut reader, key) = caller(&service, "query", "acme").await;
     let sent = send(&service, &reader, "order").await;
     assert_eq!(sent.err(), denied(Denial::Scope("ingest")));
-    let deleted = service.delete_rows(&reader, RowsToDelete::All).await;
+    let deleted = service.delete_rows(&reader, RowsToDelete::All, false).await;
     assert_eq!(deleted.err(), denied(Denial::Scope("admin")));
     let globex = TenantId::new("globex").unwrap();
     let selected = reader.select_tenant(Ok(globex.clone()));
