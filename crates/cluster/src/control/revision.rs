@@ -12,7 +12,7 @@
 //! | 3 | 0.1.2 | the pointers of the lake's tables, retention without a lake |
 //! | 4 | 0.1.2 | the series and ids of metric points |
 //! | 5 | 0.1.3 | generations of the routing, more shards, balanced placement, sleeping groups, ids of actions within their target, deletion of traces, policies, usage, deletion by a search |
-//! | 6 | 0.1.4 | deletions as jobs, the operator's policy of a tenant, meters with identities |
+//! | 6 | 0.1.4 | deletions as jobs, the operator's policy of a tenant, ids of meters, sampling by trace states, `template:` in rules |
 
 use std::io;
 
