@@ -321,8 +321,10 @@ mod tests {
 
     #[test]
     fn readings_of_one_meter_count_once() {
-        let [earlier, later] =
+        let [earlier, more] =
             [1_500, 2_000].map(|count| received((0..count).map(|id: u32| id.to_string())));
+        let mut later = earlier.clone();
+        later.add_all(&more);
         let mut merged = Tally::default();
         for reading in [&earlier, &later, &later, &earlier] {
             merged.raise_to(reading);

@@ -107,20 +107,25 @@ async fn what_failed_says_why(client: &Client) {
 }
 
 async fn details_are_kept_and_secrets_are_not(client: &Client) {
+    for (name, line) in [
+        ("workers.fetch", "asked for /fail"),
+        ("workers.rpc", r#"price of {"thing":"wool"} 0"#),
+        ("workers.alarm", "restocked"),
+        ("workers.queue", "messages 2"),
+    ] {
+        let sql = format!(
+            "SELECT t.event_name FROM events t JOIN events l ON t.span_id = l.span_id
+             WHERE t.event_type = 'tail' AND l.event_type = 'log' AND l.log_message = '{line}'"
+        );
+        assert_eq!(texts(client, &sql).await, [name], "{line}");
+    }
     for (name, detail) in [
-        ("workers.fetch", r#""message":["asked for","/fail"]"#),
         (
             "workers.scheduled",
             r#""cron":"*/5 * * * *","scheduledTime":1790000000000"#,
         ),
-        (
-            "workers.rpc",
-            r#""message":["price of",{"thing":"wool"},0]"#,
-        ),
         ("workers.rpc", r#""executionModel":"durableObject""#),
-        ("workers.alarm", r#""message":["restocked"]"#),
         ("workers.alarm", r#""scheduledTime":"20"#),
-        ("workers.queue", r#""message":["messages",2]"#),
     ] {
         let sql = format!(
             "SELECT count(*) FROM events WHERE event_name = '{name}' AND strpos(data, '{detail}') > 0"
