@@ -9,6 +9,7 @@ pub mod curl;
 pub mod debezium;
 pub mod disk;
 pub mod flight;
+pub mod hold;
 pub mod mariadb;
 pub mod mcp;
 pub mod otlp;

@@ -4,9 +4,8 @@ mod format;
 mod job;
 
 use std::net::IpAddr;
-use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use bytes::Bytes;
 use uuid::Uuid;
@@ -150,9 +149,7 @@ impl Service {
             .memory()
             .reserve(Purpose::Ingest, job.format.decoded_bytes(bytes))
             .await?;
-        while hold_file().is_some_and(|file| Path::new(&file).exists()) {
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
+        watershed_supervision::hold("admission::hold").await;
         let scope = Scope::of_ingest(self.memory(), bytes, memory.bytes());
         Ok((permit.with_memory(memory), scope))
     }
@@ -278,10 +275,4 @@ fn record_metrics(signal: &'static str, appended: Appended, receipt: &Receipt, s
         metrics::counter!("watershed_ingest_warnings_total", "signal" => signal, "kind" => kind.as_str()).increment(receipt.warnings.count(kind));
     }
     metrics::histogram!("watershed_ack_seconds", "signal" => signal).record(since.elapsed());
-}
-
-/// A fail point: admitted requests wait while this file exists.
-fn hold_file() -> Option<String> {
-    fail::fail_point!("admission::hold", |file| file);
-    None
 }

@@ -16,6 +16,7 @@ use futures::FutureExt as _;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
+const PANIC: &str = "supervision::panic";
 /// The pause before a restart doubles from the first to the second.
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -72,7 +73,7 @@ pub fn isolate<T>(task: &'static str, work: impl FnOnce() -> T) -> Result<T, Pan
 /// When it panics.
 pub async fn isolated<F: Future>(task: &'static str, work: F) -> Result<F::Output, Panicked> {
     let injection = async {
-        while injection_folder().is_some() {
+        while injected_path(PANIC).is_some() {
             inject(task);
             sleep(INJECTION_INTERVAL).await;
         }
@@ -120,12 +121,23 @@ pub async fn restarted<F: Future>(task: &'static str, mut start: impl FnMut() ->
 
 /// A fail point: panics once if the folder that `supervision::panic` returns has a file `task`.
 pub fn inject(task: &'static str) {
-    let file = injection_folder().map(|folder| Path::new(&folder).join(task));
+    let file = injected_path(PANIC).map(|folder| Path::new(&folder).join(task));
     let is_wanted = file.is_some_and(|file| std::fs::remove_file(file).is_ok());
     assert!(!is_wanted, "injected panic in {task}");
 }
 
-fn injection_folder() -> Option<String> {
-    fail::fail_point!("supervision::panic", |folder| folder);
-    None
+/// A fail point that can also wait: for as long as the file exists that it returns.
+pub async fn hold(fail_point: &'static str) {
+    let Some(file) = injected_path(fail_point) else {
+        return;
+    };
+    while Path::new(&file).exists() {
+        sleep(Duration::from_millis(10)).await;
+    }
+}
+
+fn injected_path(fail_point: &str) -> Option<String> {
+    fail::has_failpoints()
+        .then(|| fail::eval(fail_point, |path| path))
+        .flatten()?
 }

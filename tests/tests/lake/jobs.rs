@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use watershed_client::{Client, Deletion};
 use watershed_test_support::proxy::{Fault, Proxy};
 use watershed_tests::cluster::Cluster;
+use watershed_tests::hold::Hold;
 use watershed_tests::server::Server;
 use watershed_tests::{answered, curl, number, texts, until};
 
@@ -148,12 +149,8 @@ async fn deletion_killed_at_each_step_finishes_by_itself() {
 #[tokio::test(flavor = "multi_thread")]
 async fn deletion_of_a_list_outlives_its_committer_and_runs_on_all_nodes() {
     let dir = tempfile::tempdir().unwrap();
-    // Each node pauses the first deletion that it accepts.
-    let settings = [
-        &HOURLY[..],
-        &[("FAILPOINTS", "deletion::after_store=1*sleep(3000)")],
-    ]
-    .concat();
+    let hold = Hold::at("deletion::after_store");
+    let settings = [&HOURLY[..], &[hold.setting()]].concat();
     let mut cluster = Cluster::start_with(dir.path(), 3, &settings);
     let nodes = cluster.settled(0).await.nodes;
     let committer = nodes.iter().find(|node| node.controller).unwrap();
@@ -196,6 +193,7 @@ async fn deletion_of_a_list_outlives_its_committer_and_runs_on_all_nodes() {
         []
     );
     cluster.kill(committer);
+    drop(hold);
 
     let (node, output) = command.await.unwrap();
     assert!(output.status.success(), "{output:?}");

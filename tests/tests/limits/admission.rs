@@ -8,6 +8,7 @@ use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceRequest;
 use prost::Message as _;
 use tonic::Code;
 use watershed_tests::curl::{self, PROTOBUF};
+use watershed_tests::hold::Hold;
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::server::Server;
 use watershed_tests::{number, until};
@@ -16,18 +17,16 @@ const COUNT: &str = "SELECT count(*) FROM events";
 const USED: &str = "watershed_budget_used_bytes";
 const BUDGET: usize = 64 * 1024;
 
-fn start(dir: &Path) -> Server {
-    std::fs::write(dir.join("hold"), "").expect("writes");
-    let hold = format!("admission::hold=return({})", dir.join("hold").display());
+fn start(dir: &Path, hold: &Hold) -> Server {
     Server::start_with(
-        &dir.join("data"),
+        dir,
         &["--set", &format!("budget={BUDGET}B")],
-        &[("FAILPOINTS", &hold)],
+        &[hold.setting()],
     )
     .expect("starts")
 }
 
-/// A request that was admitted and waits for as long as the file `hold` exists.
+/// A request that was admitted and waits for as long as it is held.
 struct InFlight {
     connection: TcpStream,
     body: Vec<u8>,
@@ -59,8 +58,8 @@ impl InFlight {
     }
 
     /// Releases the request and returns its response.
-    fn end(mut self, dir: &Path) -> String {
-        std::fs::remove_file(dir.join("hold")).expect("removes");
+    fn end(mut self, hold: Hold) -> String {
+        drop(hold);
         let mut answer = Vec::new();
         self.connection.read_to_end(&mut answer).expect("answers");
         String::from_utf8_lossy(&answer).into_owned()
@@ -99,7 +98,8 @@ fn expect_refused_by_http(server: &Server, request: &ExportTraceServiceRequest) 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_budget_refuses_says_when_to_come_back_and_writes_nothing() {
     let dir = tempfile::tempdir().expect("a folder");
-    let server = start(dir.path());
+    let hold = Hold::at("admission::hold");
+    let server = start(dir.path(), &hold);
     let first = InFlight::begin(&server).await;
     expect_refused_by_grpc(&server, spans(1_000, 400)).await;
     expect_refused_by_http(&server, &spans(2_000, 400));
@@ -112,7 +112,7 @@ async fn a_full_budget_refuses_says_when_to_come_back_and_writes_nothing() {
         (server.metric(refused) - 2.0).abs() < f64::EPSILON,
         "both are counted by their reason"
     );
-    let answer = first.end(dir.path());
+    let answer = first.end(hold);
     assert!(
         answer.starts_with("HTTP/1.1 200"),
         "is acknowledged in the end: {answer}"

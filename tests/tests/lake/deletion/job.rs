@@ -8,6 +8,7 @@ use watershed_client::{Client, Deletion, Error};
 use watershed_test_support::assert_contains;
 use watershed_test_support::proxy::Fault;
 use watershed_tests::cluster::Cluster;
+use watershed_tests::hold::Hold;
 use watershed_tests::server::Server;
 use watershed_tests::{answered, number, texts, until};
 
@@ -58,10 +59,11 @@ async fn audit_has_a_deletion_that_its_node_does_not_survive() {
     );
 }
 
-/// The committer ends while it pauses at this fail point; the request was sent to another node.
+/// The committer ends while it waits at this fail point; the request was sent to another node.
 async fn total_after_fail_over(fail_point: &'static str) {
     let dir = tempfile::tempdir().expect("works");
-    let mut cluster = Cluster::start_with(dir.path(), 3, &[("FAILPOINTS", fail_point)]);
+    let hold = Hold::at(fail_point);
+    let mut cluster = Cluster::start_with(dir.path(), 3, &[hold.setting()]);
     let nodes = cluster.settled(0).await.nodes;
     let committer = &nodes
         .iter()
@@ -86,6 +88,7 @@ async fn total_after_fail_over(fail_point: &'static str) {
         .await;
     }
     cluster.kill(committer);
+    drop(hold);
     let steps = deletion.await.expect("works").expect("works");
     assert!(
         removed(&steps) == 20 && steps[0].files_removed > 0,
@@ -96,12 +99,12 @@ async fn total_after_fail_over(fail_point: &'static str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn total_survives_a_fail_over_after_the_job_is_stored() {
-    total_after_fail_over("deletion::after_store=1*sleep(4000)").await;
+    total_after_fail_over("deletion::after_store").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn total_survives_a_fail_over_after_the_rows_are_gone() {
-    total_after_fail_over("deletion::before_end=1*sleep(4000)").await;
+    total_after_fail_over("deletion::before_end").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -127,8 +130,8 @@ async fn search_frees_only_the_ids_of_its_rows() {
 #[tokio::test(flavor = "multi_thread")]
 async fn cancel_ends_a_waiting_deletion_of_its_own_tenant_only() {
     let dir = tempfile::tempdir().unwrap();
-    let pause = [("FAILPOINTS", "deletion::after_store=1*sleep(5000)")];
-    let server = Server::start_with(dir.path(), &[], &pause).unwrap();
+    let hold = Hold::at("deletion::after_dead_letters");
+    let server = Server::start_with(dir.path(), &[], &[hold.setting()]).unwrap();
     let client = server.client().await;
     send(&client, events()).await;
     let caller = client.clone();
@@ -149,6 +152,7 @@ async fn cancel_ends_a_waiting_deletion_of_its_own_tenant_only() {
         (40, 0)
     );
     client.cancel_deletion(&id).await.unwrap_err();
+    drop(hold);
     assert_eq!(
         removed(&client.delete(Deletion::Actor("ann")).await.unwrap()),
         20

@@ -79,7 +79,7 @@ impl Work {
                 ns: rows.tenant.clone(),
                 rows: DeletedRows::of(&rows),
             });
-            fail::fail_point!("deletion::after_dead_letters");
+            watershed_supervision::hold("deletion::after_dead_letters").await;
         }
         self.sweep(round, job).await?;
         if job.record.files_left > 0 || job.run.caught_up < CATCH_UPS_MAX - 1 {
@@ -110,7 +110,7 @@ impl Work {
             return Err(Failed::DeadLetters(step.failed.clone()));
         }
         job.record.undeleted = self.lake.remove_deletion(&job.record.id).await?;
-        fail::fail_point!("deletion::before_end");
+        watershed_supervision::hold("deletion::before_end").await;
         Ok(Next::Done)
     }
 

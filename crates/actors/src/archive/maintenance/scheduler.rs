@@ -272,7 +272,7 @@ impl Scheduler {
             self.record(&mut job, false).await?;
             return Err(error.into());
         }
-        fail::fail_point!("deletion::after_store");
+        watershed_supervision::hold("deletion::after_store").await;
         job.rows = Some(Arc::new(rows));
         Ok(job)
     }
