@@ -95,7 +95,8 @@ async fn search_names_where_its_text_stays_and_text_takes_all_without_a_record()
         .stderr(Stdio::piped()))
     .spawn()
     .unwrap();
-    writeln!(child.stdin.take().unwrap(), "{SECRET}").unwrap();
+    // As from a file that was saved on Windows.
+    write!(child.stdin.take().unwrap(), "\u{feff}{SECRET}\r\n\r\n").unwrap();
     let printed = format!("{:?}", child.wait_with_output().unwrap());
     assert!(
         printed.contains("5 rows removed") && printed.contains("log: ***"),

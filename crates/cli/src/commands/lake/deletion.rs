@@ -9,6 +9,7 @@ use clap::Args;
 use watershed_client::tonic::Code;
 use watershed_client::{Client, Deletion, DeletionPreview, Error, MaintenanceJob, UpkeepStep};
 
+use crate::commands::dashboards::read_document;
 use crate::out::{self, Failure};
 use crate::time::Time;
 use crate::{Target, loss, progress, text};
@@ -87,17 +88,16 @@ impl Range {
     }
 }
 
-/// One line from a terminal, or else all input; without the last line break.
-fn read_text() -> std::io::Result<String> {
+/// One line from a terminal, or else all input; without the line breaks at its end.
+fn read_text() -> Result<String, Failure> {
     let (stdin, mut text) = (std::io::stdin(), String::new());
     if stdin.is_terminal() {
         out::print_note("enter the text:");
         stdin.read_line(&mut text)?;
     } else {
-        text = std::io::read_to_string(stdin)?;
+        text = read_document(Path::new("-"))?;
     }
-    let line = text.strip_suffix("\r\n").or(text.strip_suffix('\n'));
-    Ok(line.unwrap_or(&text).to_owned())
+    Ok(text.trim_end_matches(['\r', '\n']).to_owned())
 }
 
 fn read_ids(file: &Path) -> Result<Vec<String>, Failure> {
