@@ -13,7 +13,8 @@ use super::path::Position;
 /// A path that can go on below this depth names the value there.
 const DEPTH_MAX: usize = 128;
 
-/// The members of an object in their order, with repetitions.
+/// The members of an object in their order, with repetitions. Their number has no limit, because an
+/// object that was not read would keep its fields.
 #[derive(Debug)]
 pub struct Members<'a>(pub Vec<(String, &'a str)>);
 
