@@ -193,6 +193,34 @@ async fn cancel_reports_the_part_that_is_gone_and_frees_its_ids() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn cancel_frees_the_ids_of_rows_that_left_only_a_dead_letter() {
+    let (dir, hold) = (
+        tempfile::tempdir().unwrap(),
+        Hold::at("deletion::after_dead_letters"),
+    );
+    let flags = ["--flush-interval=1s", "--set=archive_attempts=1"];
+    let fail = format!("lake::refused=return;{}", hold.setting().1);
+    let server = Server::start_with(dir.path(), &flags, &[("FAILPOINTS", &fail)]).unwrap();
+    let client = server.client().await;
+    let given_up = async || {
+        let all = client.dead_letters().await.unwrap();
+        all.iter().map(|one| one.rows).sum::<u64>()
+    };
+    send(&client, events()).await;
+    until("all rows are given up", async || {
+        given_up().await == 40 && ids(&client).await.is_empty()
+    })
+    .await;
+    let caller = client.clone();
+    let deletion = tokio::spawn(async move { caller.delete(Deletion::Actor("ann")).await });
+    let id = stored_job(&client).await;
+    until("some are deleted", async || given_up().await == 20).await;
+    client.cancel_deletion(&id).await.unwrap();
+    deletion.await.unwrap().unwrap();
+    assert_eq!(send(&client, events()).await, 20);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn leader_that_stages_nothing_for_a_moment_fails_no_deletion() {
     let dir = tempfile::tempdir().unwrap();
     let fail = [("FAILPOINTS", "archive::lead_unconfirmed=2*return")];

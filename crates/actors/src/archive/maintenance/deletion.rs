@@ -126,12 +126,12 @@ impl Work {
         Ok(())
     }
 
-    /// Completes the deletion of the rows that have left the lake, and removes no others.
+    /// Completes the deletion of the rows that have left the lake or a dead letter, and removes no others.
     async fn end_cancelled(&self, job: &mut Job, rows: &PeerDeleteFilter) -> Result<Next, Failed> {
+        let turn = self.shared.commits.lock().await;
+        self.erase(rows).await?;
+        drop(turn);
         if job.record.rows_removed > 0 {
-            let turn = self.shared.commits.lock().await;
-            self.erase(rows).await?;
-            drop(turn);
             alert_states::erase(&self.objects, rows).await?;
         } else {
             alert_states::release(&self.objects, rows).await?;
