@@ -75,6 +75,9 @@ async fn search_names_where_its_text_stays_and_text_takes_all_without_a_record()
         "columns: attributes (1), data (1), db_statement (1), http_query (1), log_message (1);",
     );
 
+    let (_, printed) = delete(&server, &[&key, "--dry-run", "--text=a text "]);
+    assert_contains(&printed, "ends with white space");
+
     let search = format!("{SECRET}:1");
     let refused = client
         .delete(Deletion::Matching {

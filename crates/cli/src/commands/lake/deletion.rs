@@ -139,6 +139,9 @@ pub(super) async fn run(flags: Flags) -> Result<Vec<UpkeepStep>, Failure> {
         Some(text) if text == "-" => Some(read_text()?),
         text => text,
     };
+    if secret.as_ref().is_some_and(|text| text.trim() != text) {
+        out::print_note("the text begins or ends with white space, which rows must have too");
+    }
     let [from_us, to_us] = range.resolve_us().map_err(Failure::Usage)?;
     let (flag, deletion) = match (&persons[..], &actors[..], &rows.import) {
         ([], ..) if with_traces => {
