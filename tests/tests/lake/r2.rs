@@ -125,6 +125,8 @@ mod long {
             archived(&old, 10).await;
             send(&old, 10).await;
             old.kill();
+            // From 0.1.3 on, a release has tried the blocked hint too.
+            r2.take_usage();
 
             r2.set_lenient(false);
             let node = Server::start_with(&data, &[], &variables).unwrap();
