@@ -9,11 +9,13 @@ thread_local! {
 }
 
 /// Counts an allocation, or with a negative size a release. It allocates nothing itself.
+#[inline]
 pub fn count_allocation(bytes: isize) {
     watershed_work::count(bytes.max(0).cast_unsigned());
     add(bytes);
 }
 
+#[inline]
 fn add(bytes: isize) {
     UNRESERVED.set(UNRESERVED.get().wrapping_add(bytes));
 }
