@@ -17,8 +17,6 @@ use crate::steps::Steps;
 use crate::{cargo, prepare};
 use prerequisites::Missing;
 
-/// Tests run the binary with its fail points, which do nothing unless `FAILPOINTS` is set.
-const WORKSPACE: [&str; 3] = ["--workspace", "--features", "watershed-cli/failpoints"];
 /// Most tests wait for timers and elections more than they compute.
 const TESTS_PER_CORE: usize = 2;
 
@@ -49,7 +47,7 @@ pub(crate) fn run(root: &Path, options: Options) -> anyhow::Result<()> {
     let mut steps = Steps::default();
     let missing = install_and_build(root, options, &mut steps)?;
     steps.run("doc tests", || {
-        cargo(&[&["test", "--doc", "--quiet"], &WORKSPACE[..]].concat())
+        cargo(&["test", "--doc", "--quiet", "--workspace"])
     })?;
     if options.all {
         steps.run("client package", || crate::package::check(root))?;
@@ -93,9 +91,10 @@ fn install_and_build(
             "--tests",
             "--examples",
             "--bench=*",
+            "--workspace",
             "--timings",
         ];
-        steps.run("build", || cargo(&[&build, &WORKSPACE[..]].concat()))?;
+        steps.run("build", || cargo(&build))?;
         steps.run("test clients, after the build", || {
             installing
                 .join()
@@ -149,7 +148,7 @@ fn nextest(root: &Path, action: &str, options: Options) -> anyhow::Result<Comman
     let mut nextest = crate::as_from_a_shell();
     nextest
         .args(["nextest", action, "--profile", profile])
-        .args(WORKSPACE)
+        .arg("--workspace")
         .env("PATH", path)
         .env("TEST_RELEASES", releases::folder(root)?)
         .current_dir(root);

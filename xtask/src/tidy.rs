@@ -79,7 +79,14 @@ const LAYERS: &[Layer] = &[
     layer("catalog", &[], &["rusqlite", "iceberg"]),
     layer(
         "lake",
-        &["schema", "grouping", "traces", "catalog", "usage"],
+        &[
+            "supervision",
+            "schema",
+            "grouping",
+            "traces",
+            "catalog",
+            "usage",
+        ],
         &["iceberg", "iceberg-catalog-rest", "parquet", "object_store"],
     ),
     layer(
@@ -225,6 +232,7 @@ const LAYERS: &[Layer] = &[
     layer(
         "cli",
         &[
+            "supervision",
             "reports",
             "memory",
             "schema",

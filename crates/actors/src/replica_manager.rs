@@ -44,7 +44,7 @@ impl ReplicaManager {
             .shards_of(me)
             .filter(|shard| self.opening.local.replica(*shard).is_none());
         for shard in missing.collect::<Vec<_>>() {
-            fail::fail_point!(
+            watershed_supervision::fail_point!(
                 "routing::before_founding",
                 shard.0 >= view.routing.shards(),
                 |_| Ok(())

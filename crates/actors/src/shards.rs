@@ -162,7 +162,7 @@ impl Shards {
         history: &[Period],
         batch: &EventBatch,
     ) -> Result<Vec<usize>, AppendError> {
-        fail::fail_point!("shards::skip_earlier_owners", |_| Ok(Vec::new()));
+        watershed_supervision::fail_point!("shards::skip_earlier_owners", |_| Ok(Vec::new()));
         let (mut asks, mut now) = (BTreeMap::<ShardId, (u64, Vec<usize>)>::new(), None);
         for (earlier, next) in history.iter().zip(&history[1..]) {
             let may_remember = |shard: &ShardId| self.get(*shard).may_remember_before(next.since);

@@ -196,7 +196,7 @@ impl ReplicaStore for GroupStore {
 
 /// A test can make the disk hang for as long as a file exists.
 fn hangs() -> bool {
-    fail::fail_point!("store::hang_while_exists", |file| file
+    watershed_supervision::fail_point!("store::hang_while_exists", |file| file
         .is_some_and(|file| std::path::Path::new(&file).exists()));
     false
 }

@@ -128,7 +128,7 @@ impl Lake {
         }
         let watermark = examine(&shared, request)?;
         self.commit_own(&shared, request).await?;
-        fail::fail_point!("lake::before_commit");
+        watershed_supervision::fail_point!("lake::before_commit");
         let marks = marks(request, &watermark)?;
         let files = request
             .ranges
@@ -136,7 +136,7 @@ impl Lake {
             .flat_map(|range| &range.files.shared)
             .chain(&request.replayed.shared);
         let done = self.shared.append(shared, files, marks).await?;
-        fail::fail_point!("lake::after_commit");
+        watershed_supervision::fail_point!("lake::after_commit");
         Ok(Committed {
             snapshot_id: done.metadata().current_snapshot_id(),
         })
@@ -153,7 +153,7 @@ impl EventTable {
         let finest = fit::partitioning(table.metadata())?;
         let (table, files) = staged::under_one_spec(table, files)?;
         let Joined { files, replaced } = joined(&table, files, finest, &self.files).await;
-        fail::fail_point!("lake::after_join");
+        watershed_supervision::fail_point!("lake::after_join");
         let transaction = Transaction::new(&table);
         let append = transaction
             .fast_append()
@@ -217,7 +217,7 @@ fn examine(table: &Table, request: &CommitRequest) -> Result<Watermark, LakeErro
 
 /// Whether archiving goes by watermarks; `chaos` takes that away on purpose, to see its checker find it.
 fn goes_by_watermark() -> bool {
-    fail::fail_point!("lake::skip_watermark", |_| false);
+    watershed_supervision::fail_point!("lake::skip_watermark", |_| false);
     true
 }
 

@@ -162,7 +162,7 @@ impl Lake {
             );
         }
         let shared = self.shared.write(loaded, &left, name).await?;
-        fail::fail_point!("lake::after_parquet");
+        watershed_supervision::fail_point!("lake::after_parquet");
         Ok(Staged { shared, own })
     }
 }
@@ -210,7 +210,7 @@ async fn write_part(
     part: &Part,
     name: FileName,
 ) -> Result<Vec<DataFile>, LakeError> {
-    fail::fail_point!("lake::refused", |_| {
+    watershed_supervision::fail_point!("lake::refused", |_| {
         Err(iceberg::Error::new(iceberg::ErrorKind::DataInvalid, "refused by a fail point").into())
     });
     let filled = part.columns();

@@ -16,22 +16,3 @@ pub use watershed_query::function_names as sql_function_names;
 
 #[doc(hidden)]
 pub mod bench;
-
-#[cfg(feature = "failpoints")]
-pub use failing::{FailScenario, fail_points};
-
-#[cfg(feature = "failpoints")]
-mod failing {
-    //! Fail points from the environment variable `FAILPOINTS`, for tests.
-
-    /// Fail points are on while it lives.
-    pub struct FailScenario(
-        #[expect(dead_code, reason = "held for its drop")] fail::FailScenario<'static>,
-    );
-
-    /// Reads `FAILPOINTS`.
-    #[must_use]
-    pub fn fail_points() -> FailScenario {
-        FailScenario(fail::FailScenario::setup())
-    }
-}

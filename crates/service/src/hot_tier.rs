@@ -127,7 +127,7 @@ impl ClusterShards {
 
 /// A test may have each page take its time.
 fn pause() -> Option<Duration> {
-    fail::fail_point!("hot_tier::page", |ms| ms?
+    watershed_supervision::fail_point!("hot_tier::page", |ms| ms?
         .parse()
         .ok()
         .map(Duration::from_millis));

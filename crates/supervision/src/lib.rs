@@ -4,10 +4,11 @@
 //! [`restarted`]. Everything else is [`essential`]: its state can be trusted only on the disk, so
 //! the node ends and the next start reads it from there.
 
+pub mod fail_points;
+
 use std::any::Any;
 use std::fmt::Display;
 use std::panic::AssertUnwindSafe;
-use std::path::Path;
 use std::pin::pin;
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -16,7 +17,8 @@ use futures::FutureExt as _;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-const PANIC: &str = "supervision::panic";
+pub use fail_points::{hold, inject};
+
 /// The pause before a restart doubles from the first to the second.
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(60);
@@ -73,7 +75,7 @@ pub fn isolate<T>(task: &'static str, work: impl FnOnce() -> T) -> Result<T, Pan
 /// When it panics.
 pub async fn isolated<F: Future>(task: &'static str, work: F) -> Result<F::Output, Panicked> {
     let injection = async {
-        while injected_path(PANIC).is_some() {
+        while fail_points::injects_panics() {
             inject(task);
             sleep(INJECTION_INTERVAL).await;
         }
@@ -117,27 +119,4 @@ pub async fn restarted<F: Future>(task: &'static str, mut start: impl FnMut() ->
         sleep(pause).await;
         pause = PAUSE_MAX.min(2 * pause);
     }
-}
-
-/// A fail point: panics once if the folder that `supervision::panic` returns has a file `task`.
-pub fn inject(task: &'static str) {
-    let file = injected_path(PANIC).map(|folder| Path::new(&folder).join(task));
-    let is_wanted = file.is_some_and(|file| std::fs::remove_file(file).is_ok());
-    assert!(!is_wanted, "injected panic in {task}");
-}
-
-/// A fail point that can also wait: for as long as the file exists that it returns.
-pub async fn hold(fail_point: &'static str) {
-    let Some(file) = injected_path(fail_point) else {
-        return;
-    };
-    while Path::new(&file).exists() {
-        sleep(Duration::from_millis(10)).await;
-    }
-}
-
-fn injected_path(fail_point: &str) -> Option<String> {
-    fail::has_failpoints()
-        .then(|| fail::eval(fail_point, |path| path))
-        .flatten()?
 }

@@ -73,7 +73,7 @@ pub(super) async fn commit(
             .await?
             .snapshot_id
             .unwrap_or_default();
-        fail::fail_point!("archive::before_archived");
+        watershed_supervision::fail_point!("archive::before_archived");
         tracing::debug!(snapshot, ranges, "committed");
     }
     let is_behind =
@@ -81,7 +81,7 @@ pub(super) async fn commit(
     let mut result = Ok(count);
     for Waiting { shard, .. } in shards.iter().filter(is_behind) {
         match record_archived(shard, &watermark).await {
-            Ok(true) => fail::fail_point!("archive::after_archived"),
+            Ok(true) => watershed_supervision::fail_point!("archive::after_archived"),
             Ok(false) => {}
             Err(error) => result = Err(error),
         }
@@ -157,7 +157,7 @@ async fn record_archived(shard: &ShardHandle, watermark: &Watermark) -> Result<b
 
 /// The watermark, which decides whether a commit before a crash took place.
 fn known(pinned: &Pinned) -> Watermark {
-    fail::fail_point!("lake::skip_watermark", |_| Watermark::new());
+    watershed_supervision::fail_point!("lake::skip_watermark", |_| Watermark::new());
     pinned.watermark.clone()
 }
 

@@ -103,7 +103,7 @@ impl Archiver {
     ) -> Result<(), ArchiveError> {
         let rows = self.lake.dead_letter(dead_letter).await?;
         self.lake.replay(&rows, self.epoch()).await?;
-        fail::fail_point!("archive::after_replay");
+        watershed_supervision::fail_point!("archive::after_replay");
         change(shard, &self.lake, dead_letter, None).await
     }
 

@@ -115,7 +115,7 @@ impl Archiver {
                 written => written?,
             };
             drop(turn);
-            fail::fail_point!("archive::before_staged");
+            watershed_supervision::fail_point!("archive::before_staged");
             let reserve = |run: &Rows| {
                 let range = StagedFiles {
                     from_seq: run.from_seq,
@@ -131,7 +131,7 @@ impl Archiver {
             {
                 continue;
             }
-            fail::fail_point!("archive::after_staged");
+            watershed_supervision::fail_point!("archive::after_staged");
             for Rows {
                 shard,
                 from_seq,

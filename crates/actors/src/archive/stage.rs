@@ -23,16 +23,16 @@ impl Archiver {
         let Some(term) = here.leads_in() else {
             return Ok(());
         };
-        fail::fail_point!("archive::lead_unconfirmed", everything, |_| Ok(()));
+        watershed_supervision::fail_point!("archive::lead_unconfirmed", everything, |_| Ok(()));
         let end = here.positions().tail();
         while let Some(from_seq) = self.next_run(here, end, everything) {
             let turn = self.lake.turn().await;
             let rows = collect(shard, from_seq, end, self.limits()).await?;
             let range = self.write(here, term, rows.with_few_files()).await?;
             drop(turn);
-            fail::fail_point!("archive::before_staged");
+            watershed_supervision::fail_point!("archive::before_staged");
             shard.stage(&range).await?;
-            fail::fail_point!("archive::after_staged");
+            watershed_supervision::fail_point!("archive::after_staged");
         }
         Ok(())
     }

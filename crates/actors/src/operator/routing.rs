@@ -105,9 +105,9 @@ impl Operator {
 
     async fn reroute(&self, mut change: RoutingChange) -> Result<(), OperatorError> {
         change.generation = now_us().max(0).cast_unsigned();
-        fail::fail_point!("routing::before_change");
+        watershed_supervision::fail_point!("routing::before_change");
         let outcome = self.command(Command::Reroute(change)).await?;
-        fail::fail_point!("routing::after_change");
+        watershed_supervision::fail_point!("routing::after_change");
         outcome.map_err(|refusal| OperatorError::Invalid(refusal.to_string()))?;
         self.with_generations().await.map(drop)
     }

@@ -268,7 +268,7 @@ impl ShardState {
         let Some(fence_generation) = wanted.filter(|wanted| *wanted > generation) else {
             return acknowledge(waiting);
         };
-        fail::fail_point!("routing::before_fence");
+        watershed_supervision::fail_point!("routing::before_fence");
         let fence = proto::Archived {
             to_seq_exclusive: positions.archived().0,
             fence_generation,
@@ -366,13 +366,13 @@ impl ShardState {
 
 /// Whether an id was not seen in what is applied.
 fn is_new(dedupe: &Dedupe, id: u128) -> bool {
-    fail::fail_point!("shard::skip_dedupe", |_| true);
+    watershed_supervision::fail_point!("shard::skip_dedupe", |_| true);
     !dedupe.contains(id)
 }
 
 /// `chaos` breaks the promise on purpose, to see its checker find it.
 fn acknowledges_early() -> bool {
-    fail::fail_point!("shard::ack_before_commit", |_| true);
+    watershed_supervision::fail_point!("shard::ack_before_commit", |_| true);
     false
 }
 

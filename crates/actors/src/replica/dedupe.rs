@@ -30,7 +30,7 @@ pub(crate) const ID_BYTES_MAX: u64 = (KEY_BYTES + RUN_BYTES) as u64;
 
 /// The time between two ticks.
 pub(crate) fn tick_interval() -> Duration {
-    fail::fail_point!("dedupe::tick_ms", |ms| Duration::from_millis(
+    watershed_supervision::fail_point!("dedupe::tick_ms", |ms| Duration::from_millis(
         ms.and_then(|ms| ms.parse().ok()).unwrap_or(1)
     ));
     WINDOW / u32::try_from(TICKS).expect("invariant: a small constant")

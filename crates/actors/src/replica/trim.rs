@@ -61,7 +61,7 @@ impl Replica {
 }
 
 fn expired(state: &State, hot_retention: Duration, end: Seq) -> Option<Age> {
-    fail::fail_point!("trim::without_dedupe_window", |_| state
+    watershed_supervision::fail_point!("trim::without_dedupe_window", |_| state
         .ages
         .expired(hot_retention, end)
         .last());

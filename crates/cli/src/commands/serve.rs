@@ -19,8 +19,7 @@ pub(crate) fn run(flags: &Flags) -> Result<(), Failure> {
     out::REPORTS_JSON.store(is_json, Ordering::Relaxed);
     let config = flags.load()?;
     watershed_node::init_telemetry(&config).map_err(Failure::Usage)?;
-    #[cfg(feature = "failpoints")]
-    let _scenario = std::env::var_os("FAILPOINTS").map(|_| failpoints());
+    let _scenario = watershed_supervision::fail_points::from_environment();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()?;
@@ -73,16 +72,9 @@ fn announce(started: &Started) {
     out::print_note(&format!(
         "  health      {scheme}://{http_addr}/readyz   metrics {scheme}://{http_addr}/metrics"
     ));
-}
-
-/// Fail points simulate a crash: a panic in one ends the process at once, without cleaning up.
-/// Only the panics that are injected into supervised tasks unwind.
-#[cfg(feature = "failpoints")]
-fn failpoints() -> watershed_node::FailScenario {
-    std::panic::set_hook(Box::new(|panic| {
-        if !(panic.payload_as_str()).is_some_and(|text| text.starts_with("injected panic")) {
-            std::process::abort();
-        }
-    }));
-    watershed_node::fail_points()
+    if cfg!(debug_assertions) {
+        out::print_note(
+            "this development build is five to ten times slower than the program from `cargo install --locked --path crates/cli`",
+        );
+    }
 }

@@ -27,7 +27,7 @@ pub(crate) struct PinnedCatalog {
 
 /// `chaos` takes the pin out on purpose, to see its checker find it.
 fn is_unpinned() -> bool {
-    fail::fail_point!("lake::unpinned", |_| true);
+    watershed_supervision::fail_point!("lake::unpinned", |_| true);
     false
 }
 

@@ -73,7 +73,7 @@ impl EventTable {
         if epoch_of(&table)? == epoch {
             return Ok(());
         }
-        fail::fail_point!("lake::unfenced_own", |_| Ok(()));
+        watershed_supervision::fail_point!("lake::unfenced_own", |_| Ok(()));
         if epoch <= Epoch(1) {
             // The first committer has no predecessor to fence off.
             return self.set(table, &[(EPOCH, &epoch.to_string())]).await;

@@ -27,11 +27,11 @@ impl Lake {
                 .shared
                 .own_of(shared, &id)?
                 .ok_or(LakeError::NoTable(id))?;
-            fail::fail_point!("lake::before_own");
+            watershed_supervision::fail_point!("lake::before_own");
             own.commit_part(tenant, &floor, request).await?;
-            fail::fail_point!("lake::between_tables", |_| Err(LakeError::Foreign(
-                "ended by a fail point".to_owned()
-            )));
+            watershed_supervision::fail_point!("lake::between_tables", |_| Err(
+                LakeError::Foreign("ended by a fail point".to_owned())
+            ));
         }
         Ok(())
     }

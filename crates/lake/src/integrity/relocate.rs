@@ -60,7 +60,7 @@ pub async fn relocate(
     rewritten
         .map_err(io::Error::other)
         .map_err(failed(folder))??;
-    fail::fail_point!("lake::after_relocation");
+    watershed_supervision::fail_point!("lake::after_relocation");
     commit
         .await
         .map_err(io::Error::other)

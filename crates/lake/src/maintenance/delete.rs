@@ -210,7 +210,7 @@ async fn rewrite_next(
             tasks.push(task);
         }
     }
-    fail::fail_point!("lake::after_search");
+    watershed_supervision::fail_point!("lake::after_search");
     let merger = Merger {
         table,
         limits,

@@ -76,7 +76,7 @@ impl EventTable {
                 round.epoch,
             )))
             .await?;
-        fail::fail_point!("lake::after_expire");
+        watershed_supervision::fail_point!("lake::after_expire");
         let now = self.load().await?;
         if plan
             .iter()

@@ -60,7 +60,7 @@ impl Lake {
             let Some(own) = self.shared.own_of(&shared.table, tenant)? else {
                 return Ok(View::of(tenant, vec![shared]));
             };
-            fail::fail_point!("lake::between_pins");
+            watershed_supervision::fail_point!("lake::between_pins");
             let (own, own_at) = own.pin_recent(&after(shared_at), age_max).await?;
             if !is_ahead(&own.watermark, &shared.watermark) {
                 return Ok(View::of(tenant, vec![shared, own]));

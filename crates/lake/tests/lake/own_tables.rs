@@ -26,10 +26,6 @@ const BETWEEN: &str = "lake::between_tables";
 
 /// Fail points are of the whole process.
 fn alone() -> fail::FailScenario<'static> {
-    assert!(
-        fail::has_failpoints(),
-        "build with --features watershed-cli/failpoints"
-    );
     fail::FailScenario::setup()
 }
 

@@ -343,8 +343,8 @@ impl Evaluator {
 
     /// Ingests a request for this path of a source.
     pub(crate) async fn store(&self, path: &str, body: Vec<u8>) -> Result<(), Refusal> {
-        #[cfg(feature = "failpoints")]
-        if let Some(ms) = fail::eval("alerts::store_delay_ms", |ms| ms?.parse().ok()).flatten() {
+        let delay = watershed_supervision::fail_points::argument("alerts::store_delay_ms");
+        if let Some(ms) = delay.and_then(|ms| ms.parse().ok()) {
             tokio::time::sleep(Duration::from_millis(ms)).await;
         }
         let (source, endpoint) = registry::by_path(path).expect("invariant: it is registered");

@@ -97,14 +97,14 @@ impl Work {
                 )
                 .await?
             {}
-            fail::fail_point!("deletion::before_erasure");
+            watershed_supervision::fail_point!("deletion::before_erasure");
             self.erase(&rows).await
         });
         tokio::time::timeout(round.deadline, last_step)
             .await
             .unwrap_or(Err(Failed::Deadline))?;
         drop(turn);
-        fail::fail_point!("deletion::after_erasure");
+        watershed_supervision::fail_point!("deletion::after_erasure");
         alert_states::erase(&self.objects, &rows).await?;
         if let Some(step) = (job.run.dead_letters.iter()).find(|step| !step.failed.is_empty()) {
             return Err(Failed::DeadLetters(step.failed.clone()));

@@ -62,10 +62,10 @@ impl EventTable {
                 State::Pending => epoch.map_or(Ok(()), |epoch| fence(&table, epoch))?,
             }
         }
-        fail::fail_point!("lake::before_replace");
+        watershed_supervision::fail_point!("lake::before_replace");
         let (requirements, changes) = next.commit();
         updates.update(&self.ident, requirements, changes).await?;
-        fail::fail_point!("lake::after_replace");
+        watershed_supervision::fail_point!("lake::after_replace");
         Ok(())
     }
 }

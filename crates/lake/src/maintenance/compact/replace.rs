@@ -131,7 +131,7 @@ impl<'a> Replacement<'a> {
             Ok(manifests) => manifests,
             Err(error) => return Err(written.remove_after(error).await),
         };
-        fail::fail_point!("lake::before_turn");
+        watershed_supervision::fail_point!("lake::before_turn");
         let commit = Box::pin(async {
             match self.on_current(to, round, id, manifests, changes).await {
                 Ok(next) => to

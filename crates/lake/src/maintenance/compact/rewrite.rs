@@ -306,7 +306,7 @@ impl<'a> Rewrite<'a> {
 
     async fn turn(&self) -> Turn {
         let turn = self.written.files().turns().next().await;
-        fail::fail_point!("lake::merge");
+        watershed_supervision::fail_point!("lake::merge");
         turn
     }
 

@@ -138,10 +138,6 @@ mod long {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn commit_interrupted_between_two_tables_is_seen_once() {
-        assert!(
-            fail::has_failpoints(),
-            "build with --features watershed-cli/failpoints"
-        );
         let _alone = fail::FailScenario::setup();
         let (world, listing) = world_with_an_own_table().await;
         archive(&world.hot, &listing, Seq(121)).await;
