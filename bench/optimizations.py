@@ -34,11 +34,10 @@ FUNNEL = (
     "SELECT sum(reached) FROM (SELECT window_funnel('1d', timestamp, _shard, _seq, event_name = 'View', "
     f"event_name = 'Signup') AS reached {LAKE} GROUP BY actor_id)"
 )
-# `{run}` and `{session}` differ in each run, because the node caches the rows of an id.
+# `{run}` differs in each run, so that no cache has the result.
 REQUESTS = {
     "search": NEWEST,
     "direct_lookup": "/jaeger/api/traces/{run:032x}",
-    "page_search": f"SELECT * {LAKE} AND session_id = '{{session}}' ORDER BY id",
     "word_index": f"SELECT count(*) {LAKE} AND has_word(log_message, '{{run}}')",
     "hot_ids": f"SELECT count(properties) {HOT} AND id = 'event-{LAKE_DAYS}-{{run}}'",
     "header_counts": "SELECT count(*) FROM events",
@@ -97,7 +96,7 @@ def measure(nodes: list[Node], name: str) -> list[float]:
         results = set()
         for index, node in enumerate(nodes):
             before = node.cpu_ms()
-            results.add(ask(node, REQUESTS[name].format(run=1 + run, session=session(1 + run))))
+            results.add(ask(node, REQUESTS[name].format(run=1 + run)))
             cpu_ms[index] += (node.cpu_ms() - before) / RUNS if run else 0
         if len(results) > 1:
             sys.exit(f"{name}: the results differ")
@@ -108,7 +107,7 @@ def measure(nodes: list[Node], name: str) -> list[float]:
 
 def check_use(node: Node, name: str) -> None:
     if not REQUESTS[name].startswith("/") and name != "cached_states":
-        rows = json.loads(ask(node, "EXPLAIN ANALYZE " + REQUESTS[name].format(run=0, session=session(0))))
+        rows = json.loads(ask(node, "EXPLAIN ANALYZE " + REQUESTS[name].format(run=0)))
         if name not in rows[-1]["plan"].split(", "):
             sys.exit(f"{name}: the statement uses only {rows[-1]}")
 

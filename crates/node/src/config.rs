@@ -47,8 +47,13 @@ pub(crate) use units::{DurationSetting, SizeSetting};
 pub(crate) use visitors::VisitorsConfig;
 
 const ENV_PREFIX: &str = "WATERSHED_";
-/// Release 0.1.2 has these, so a setting may name them.
-const REMOVED_OPTIMIZATIONS: [&str; 3] = ["manifest_counts", "time_buckets", "json_key_search"];
+/// Earlier releases have these, so a setting may name them.
+const REMOVED_OPTIMIZATIONS: [&str; 4] = [
+    "manifest_counts",
+    "time_buckets",
+    "json_key_search",
+    "page_search",
+];
 /// Read by the command line and other clients, not by the server.
 const ENV_OF_CLIENT: [&str; 11] = [
     "ca_file",

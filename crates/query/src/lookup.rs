@@ -190,7 +190,7 @@ impl Engine {
         };
         let session = session::for_queries(self.limits.memory_bytes, cores()).map_err(of)?;
         let plan: Option<Arc<dyn ExecutionPlan>> =
-            lake::plan(&pinned.tables, files, scan, &session.state(), filter).await?;
+            lake::plan(&pinned.tables, files, scan, &session.state(), filter)?;
         let Some(plan) = plan else { return Ok(()) };
         let context = session.task_ctx();
         self.collect(Executable { plan, context }, wanted, found)

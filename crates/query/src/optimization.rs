@@ -34,8 +34,6 @@ optimizations! {
     Search = "search",
     /// Traces and sessions are read without planning a query.
     DirectLookup = "direct_lookup",
-    /// Sessions and actors are found in the encoded pages of lake files.
-    PageSearch = "page_search",
     /// Blocks of lake files are skipped by the words that they contain.
     WordIndex = "word_index",
     /// Hot batches and rows are skipped by `id` and `actor_id` before they become columns.

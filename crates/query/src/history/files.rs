@@ -15,7 +15,6 @@ use watershed_schema::arrow::{UTC, schema_of};
 use watershed_schema::{Column, Seq};
 
 use crate::scan::lake;
-use crate::scan::lake::pages::Selected;
 use crate::scan::predicates::Predicates;
 use crate::{Progress, QueryError};
 
@@ -70,12 +69,7 @@ impl Reader<'_> {
             .with_target_partitions(1)
             .with_batch_size(slice_rows(file));
         let session = SessionStateBuilder::new().with_config(config).build();
-        let plan = scan.plan_rows(
-            &session,
-            vec![file.file.clone()],
-            Selected::new(),
-            &self.filters(wanted),
-        )?;
+        let plan = scan.plan_files(&session, vec![file.file.clone()], &self.filters(wanted))?;
         let plan = plan.unwrap_or_else(|| {
             Arc::new(EmptyExec::new(Arc::clone(schema))) as Arc<dyn ExecutionPlan>
         });

@@ -99,7 +99,7 @@ impl Events {
                 schema,
                 progress: &self.progress,
             };
-            let part = scan.plan_files(state, files, parquet_filters).await;
+            let part = scan.plan_files(state, files, parquet_filters);
             parts.extend(part.map_err(external)?);
         }
         let scan = hot::Scan {

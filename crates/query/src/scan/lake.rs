@@ -6,7 +6,6 @@ mod adapter;
 pub(crate) mod conditions;
 pub(crate) mod derived;
 mod files;
-pub(crate) mod pages;
 pub(crate) mod portable;
 mod read_ahead;
 mod repeated;
@@ -23,7 +22,6 @@ use arrow::datatypes::{Schema, SchemaRef};
 use datafusion::catalog::Session;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::datasource::listing::PartitionedFile;
-use datafusion::datasource::physical_plan::parquet::ParquetAccessPlan;
 use datafusion::datasource::physical_plan::{FileGroup, FileScanConfigBuilder, ParquetSource};
 use datafusion::datasource::source::DataSourceExec;
 use datafusion::error::Result;
@@ -43,11 +41,10 @@ use super::predicates::Predicates;
 use crate::hot::TIER;
 use crate::{Progress, QueryError};
 use files::{LakeFiles, Location, bytes_of};
-use pages::Selected;
 use source::TenantSource;
 
 /// A scan of each of these snapshots, all in one; `None` when no file of any can hold a wanted row.
-pub(crate) async fn plan<'a>(
+pub(crate) fn plan<'a>(
     tables: &'a [Pinned],
     files: Vec<Vec<FileToRead>>,
     scan: impl Fn(&'a Pinned) -> Scan<'a>,
@@ -56,7 +53,7 @@ pub(crate) async fn plan<'a>(
 ) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
     let mut parts = Vec::new();
     for (pinned, files) in tables.iter().zip(files) {
-        parts.extend(scan(pinned).plan_files(state, files, filters).await?);
+        parts.extend(scan(pinned).plan_files(state, files, filters)?);
     }
     if parts.len() < 2 {
         return Ok(parts.pop());
@@ -77,23 +74,10 @@ pub(crate) struct Scan<'a> {
 
 impl Scan<'_> {
     /// A scan of these files; `None` if there are none.
-    pub(crate) async fn plan_files(
+    pub(crate) fn plan_files(
         &self,
         state: &dyn Session,
         files: Vec<FileToRead>,
-        filters: &[Expr],
-    ) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
-        let selected = pages::select(self.pinned, &files, &self.predicates.ids);
-        let selected = Box::pin(selected).await;
-        self.plan_rows(state, files, selected, filters)
-    }
-
-    /// The same of these rows alone.
-    pub(crate) fn plan_rows(
-        &self,
-        state: &dyn Session,
-        files: Vec<FileToRead>,
-        mut selected: Selected,
         filters: &[Expr],
     ) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
         if files.is_empty() {
@@ -102,7 +86,7 @@ impl Scan<'_> {
         let url = self.store(state.runtime_env(), &files[0].path)?;
         let files = files
             .into_iter()
-            .map(|file| self.partitioned(selected.remove(&file.path), file))
+            .map(|file| self.partitioned(file))
             .collect::<Result<Vec<_>, QueryError>>()?;
         let rows = self.read(state, url, files, filters);
         let rows = rows.and_then(|rows| self.project(rows));
@@ -121,11 +105,7 @@ impl Scan<'_> {
         Ok(url)
     }
 
-    fn partitioned(
-        &self,
-        rows: Option<ParquetAccessPlan>,
-        file: FileToRead,
-    ) -> Result<PartitionedFile, QueryError> {
+    fn partitioned(&self, file: FileToRead) -> Result<PartitionedFile, QueryError> {
         let location = self.pinned.place(&file.path)?.key;
         let meta = ObjectMeta {
             location,
@@ -137,9 +117,6 @@ impl Scan<'_> {
         let mut partitioned = PartitionedFile::from(meta);
         self.progress.plan_file(file.rows);
         partitioned.extensions.insert(Location::new(file));
-        if let Some(rows) = rows {
-            partitioned.extensions.insert(rows);
-        }
         Ok(partitioned)
     }
 
@@ -169,14 +146,7 @@ impl Scan<'_> {
         columns.sort_unstable_by_key(|column| column.id());
         columns.dedup();
         let all = schema_of(&columns);
-        let is_selected =
-            |file: &PartitionedFile| file.extensions.get::<ParquetAccessPlan>().is_some();
-        // Files without the ids are left out already; of those with several row groups, these filters leave out some.
-        let source = self.source(
-            &all,
-            physical(state, &all, filters)?,
-            !files.iter().all(is_selected),
-        );
+        let source = self.source(&all, physical(state, &all, filters)?);
         let files = self.in_pieces(files)?;
         let partitions = state.config().target_partitions().clamp(1, files.len());
         let groups = grouped(files, partitions);
@@ -197,9 +167,7 @@ impl Scan<'_> {
             let (stored, bytes) = (&Location::of(&file)?.file, bytes_of(&file));
             let count = stored.rows / self.pinned.slice_rows_max();
             let step = stored.size / count.max(1) + 1;
-            if bytes.end - bytes.start < 2 * step
-                || file.extensions.get::<ParquetAccessPlan>().is_some()
-            {
+            if bytes.end - bytes.start < 2 * step {
                 pieces.push(file);
                 continue;
             }
@@ -213,12 +181,7 @@ impl Scan<'_> {
         Ok(pieces)
     }
 
-    fn source(
-        &self,
-        all: &SchemaRef,
-        predicate: Option<Arc<dyn PhysicalExpr>>,
-        reads_bloom_filters: bool,
-    ) -> TenantSource {
+    fn source(&self, all: &SchemaRef, predicate: Option<Arc<dyn PhysicalExpr>>) -> TenantSource {
         let opened = LakeFiles {
             pinned: self.pinned.clone(),
             progress: self.progress.clone(),
@@ -227,7 +190,7 @@ impl Scan<'_> {
         let mut source = ParquetSource::new(Arc::clone(all))
             .with_pushdown_filters(true)
             .with_enable_page_index(true)
-            .with_bloom_filter_on_read(reads_bloom_filters);
+            .with_bloom_filter_on_read(true);
         if let Some(predicate) = predicate {
             source = source.with_predicate(predicate);
         }

@@ -35,7 +35,7 @@ fn case(optimization: Optimization) -> (Option<&'static str>, Sign) {
             "SELECT id FROM events ORDER BY timestamp DESC LIMIT 3",
             Sign::Plan("Search: newest first"),
         ),
-        Optimization::PageSearch | Optimization::HotIds => (
+        Optimization::HotIds => (
             "SELECT id FROM events WHERE actor_id = 'user 7' ORDER BY id",
             Sign::None,
         ),

@@ -4,7 +4,6 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use datafusion::common::{Result, internal_datafusion_err};
-use datafusion::datasource::physical_plan::parquet::ParquetAccessPlan;
 use datafusion::datasource::physical_plan::{
     FileScanConfig, FileScanConfigBuilder, FileSource as _,
 };
@@ -41,14 +40,12 @@ pub(crate) struct FilePart {
 }
 
 impl<'a> LakeScan<'a> {
-    /// `None` for another operator, and for a lookup, whose rows are already selected.
+    /// `None` for another operator.
     pub(crate) fn of(node: &'a Plan) -> Option<Self> {
         let source = node.downcast_ref::<DataSourceExec>()?.data_source();
         let config = source.downcast_ref::<FileScanConfig>()?;
         let source = config.file_source.downcast_ref::<TenantSource>()?;
-        let mut files = config.file_groups.iter().flat_map(|group| group.iter());
-        let is_lookup = files.any(|file| file.extensions.get::<ParquetAccessPlan>().is_some());
-        (!is_lookup).then_some(Self {
+        Some(Self {
             config,
             pinned: &source.files.pinned,
             tenant: &source.tenant,
@@ -93,11 +90,11 @@ impl Scan<'_> {
         };
         let mut files = Vec::new();
         for FilePart { file, bytes } in parts {
-            let file = self.partitioned(None, file.clone()).map_err(external)?;
+            let file = self.partitioned(file.clone()).map_err(external)?;
             files.push(file.with_range(bytes.start.cast_signed(), bytes.end.cast_signed()));
         }
         let source = self
-            .source(self.schema, predicate, true)
+            .source(self.schema, predicate)
             .try_pushdown_projection(projection)?;
         let source =
             source.ok_or_else(|| internal_datafusion_err!("the scan takes no projection"))?;

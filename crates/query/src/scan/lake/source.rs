@@ -15,6 +15,8 @@ use datafusion::datasource::physical_plan::{
     FileOpener, FileScanConfig, FileScanConfigBuilder, FileSource, ParquetSource,
 };
 use datafusion::datasource::table_schema::TableSchema;
+use datafusion::parquet::arrow::arrow_reader::RowSelection;
+use datafusion::parquet::file::metadata::ParquetMetaData;
 use datafusion::physical_expr::projection::ProjectionExprs;
 use datafusion::physical_expr::{EquivalenceProperties, PhysicalSortExpr};
 use datafusion::physical_expr_adapter::PhysicalExprAdapterFactory;
@@ -29,7 +31,7 @@ use watershed_schema::TenantId;
 use super::adapter::{Dictionaries, SharedDictionaries};
 use super::files::{LakeFiles, Location, bytes_of};
 use super::words::Words;
-use super::{conditions, pages, read_ahead, tenant_rows};
+use super::{conditions, read_ahead, tenant_rows};
 
 /// DataFusion's Parquet source, restricted to one tenant.
 #[derive(Clone)]
@@ -222,7 +224,7 @@ impl Opener {
             found.push(tenant_rows::find(pinned, stored, &self.tenant).await?);
         }
         for rows in found {
-            let mut rows = pages::access_plan(&footer, &rows)
+            let mut rows = access_plan(&footer, &rows)
                 .ok_or_else(|| internal_datafusion_err!("a row group has a negative length"))?;
             let wanted = file.extensions.get::<ParquetAccessPlan>();
             for (group, access) in wanted.iter().flat_map(|plan| plan.inner()).enumerate() {
@@ -240,6 +242,22 @@ impl Opener {
         let opener = if is_own { &self.own } else { &self.shared };
         opener.plan_file(file)
     }
+}
+
+fn access_plan(footer: &ParquetMetaData, found: &FoundRows) -> Option<ParquetAccessPlan> {
+    let mut groups = Vec::new();
+    for (group, ranges) in footer.row_groups().iter().zip(found.iter()) {
+        let rows = usize::try_from(group.num_rows()).ok()?;
+        groups.push(match &ranges[..] {
+            [] => RowGroupAccess::Skip,
+            [all] if all.len() == rows => RowGroupAccess::Scan,
+            _ => RowGroupAccess::Selection(RowSelection::from_consecutive_ranges(
+                ranges.iter().cloned(),
+                rows,
+            )),
+        });
+    }
+    Some(ParquetAccessPlan::new(groups))
 }
 
 /// The choice of rows before DataFusion opens it.

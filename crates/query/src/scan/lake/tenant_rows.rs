@@ -20,8 +20,10 @@ use watershed_lake::{FileToRead, FoundRows, LakeError, Pinned, RowLookup};
 use watershed_schema::{Column, TenantId};
 
 use super::files::LakeFile;
-use super::pages::GROUPS_AT_ONCE;
 use crate::runtime::check_cancelled;
+
+/// The row groups of a file whose requests overlap.
+const GROUPS_AT_ONCE: usize = 16;
 
 /// Exactly the tenant's rows in a file. They are cached.
 pub(super) async fn find(
@@ -33,8 +35,7 @@ pub(super) async fn find(
     let footer = footer.map_err(external)?;
     let key = RowLookup {
         path: file.path.clone(),
-        column: Column::Ns,
-        values: vec![tenant.as_str().to_owned()],
+        tenant: tenant.clone(),
     };
     let search = Search {
         pinned,
@@ -123,7 +124,7 @@ impl Search<'_> {
         else {
             return None;
         };
-        let starts = crate::scan::lake::pages::page_starts(self.footer, group, leaf, rows)?;
+        let starts = page_starts(self.footer, group, leaf, rows)?;
         if bounds.num_pages() + 1 != starts.len() as u64 {
             return None;
         }
@@ -142,6 +143,25 @@ impl Search<'_> {
         }
         Some(pages)
     }
+}
+
+/// The first row of each page of a column chunk, and then `rows`.
+fn page_starts(
+    footer: &ParquetMetaData,
+    group: usize,
+    leaf: usize,
+    rows: usize,
+) -> Option<Vec<usize>> {
+    let index = footer.offset_index()?.get(group)?.get(leaf)?;
+    let starts = index
+        .page_locations()
+        .iter()
+        .map(|page| page.first_row_index);
+    let starts = starts
+        .map(|row| usize::try_from(row).ok())
+        .chain([Some(rows)]);
+    let starts: Vec<_> = starts.collect::<Option<_>>()?;
+    (starts[0] == 0 && starts.is_sorted()).then_some(starts)
 }
 
 fn add(ranges: &mut Vec<Range<usize>>, rows: Range<usize>) {

@@ -48,13 +48,4 @@ async fn actors_are_found_in_every_page() {
             assert_eq!(Vec::from_iter(&found), expected, "{sql}");
         }
     }
-    // The encoded pages are searched with one request, and only once for an id.
-    let mut requests = Vec::new();
-    for _ in 0..2 {
-        cold.store.take(".parquet");
-        let sql = "SELECT id FROM events WHERE actor_id = 'visitor-20'";
-        assert!(!query(&engine, "default", sql).await.is_empty());
-        requests.push(cold.store.take(".parquet").values().sum::<usize>());
-    }
-    assert_eq!(requests[0], requests[1] + 1);
 }
