@@ -2,6 +2,7 @@
 
 check VERSIONS      the metrics of each file cover its values, and filtered scans equal full scans
 count FILTERS       prints the rows that both engines find for each `column = value`
+append ROWS         appends log events with these ids and tenants
 add-column FOLDER   adds a column to the table in this lake folder
 """
 
@@ -104,11 +105,22 @@ def count(folder: str, filters: list[list[str]]) -> list[list[int]]:
     return counts
 
 
+def append(folder: str, rows: list[list[str]]) -> None:
+    table = load(folder)
+    schema = pa.schema([field.remove_metadata() for field in table.schema().as_arrow() if not field.nullable])
+    common = {field.name: "x" if "string" in str(field.type) else 5 for field in schema} | {"event_type": "log"}
+    path = f"{folder}/{rows[0][0]}.parquet"
+    pq.write_table(pa.Table.from_pylist([common | {"id": id_, "ns": tenant} for id_, tenant in rows], schema), path)
+    table.add_files([f"file://{path}"])
+
+
 def main(command: str, argument: Any) -> None:
     if command == "check":
         duck = connect()
         for version in argument:
             check(version, duck)
+    elif command == "append":
+        append(**argument)
     elif command == "count":
         print(json.dumps(count(**argument)))
     else:

@@ -49,7 +49,7 @@ pub use read::slices::Slice;
 pub use read::time_travel::{Moment, SnapshotInfo};
 pub use read::version::{Since, Version};
 pub use read::view::{FileOfView, View};
-pub use read::{FileFilter, FileOfShard, ONLY_VALUE_KEY, Pinned, ShardRows};
+pub use read::{FileFilter, FileOfShard, ONLY_VALUE_KEY, Pinned, ShardRows, time_bounds};
 pub use statistics::FileStatistics;
 pub use statistics::field_names::FieldNames;
 pub use storage::rest;

@@ -29,7 +29,7 @@ use crate::table::watermark_of;
 use crate::{EventTable, FileToRead, FoundRows, Lake, LakeError, RowLookup, States, Watermark};
 
 pub use by_seq::{FileOfShard, ShardRows};
-pub use scan_footer::ONLY_VALUE_KEY;
+pub use scan_footer::{ONLY_VALUE_KEY, time_bounds};
 
 /// Which files are wanted; what is empty means all.
 #[derive(Clone, Debug, Default)]

@@ -40,6 +40,10 @@ optimizations! {
     HotIds = "hot_ids",
     /// Hot events are counted from the headers of their batches.
     HeaderCounts = "header_counts",
+    /// Files of one tenant are counted from the manifests.
+    ManifestCounts = "manifest_counts",
+    /// The times of a file within one bucket are not read.
+    TimeBuckets = "time_buckets",
     /// Aggregates keep their partial results for the files of the lake.
     CachedStates = "cached_states",
     /// A text column with one value in a file is not read.

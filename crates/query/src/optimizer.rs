@@ -6,4 +6,5 @@ pub(crate) mod operands;
 mod row_hashes;
 pub(crate) mod single_phase;
 pub(crate) mod substring;
+mod time_buckets;
 pub(crate) mod unused_columns;

@@ -5,7 +5,7 @@
 //! Files of earlier releases have all columns, mostly empty. Readers treat a missing column as null, and
 //! column chunks have absolute offsets, so a footer without them describes the same rows in a tenth
 //! of the memory. Its Arrow schema also marks the string columns to read as dictionaries,
-//! and those with one value in all rows, which need not be read at all.
+//! and those with one value in all rows, which need not be read at all, and it has the time bounds.
 
 use std::sync::Arc;
 
@@ -18,6 +18,7 @@ use parquet::file::metadata::{
     ColumnChunkMetaData, FileMetaData, KeyValue, ParquetMetaData, ParquetMetaDataBuilder,
     RowGroupMetaData,
 };
+use parquet::file::statistics::Statistics;
 use parquet::schema::types::{ColumnDescriptor, SchemaDescriptor, Type, TypePtr};
 use watershed_schema::Column;
 use watershed_schema::arrow::schema_of;
@@ -31,6 +32,9 @@ use crate::{LakeError, derived};
 
 /// The key, in the metadata of a field, of the string that all rows of the file have.
 pub const ONLY_VALUE_KEY: &str = "watershed.only_value";
+
+/// The key, in the metadata of the schema, of the first and the last `timestamp`.
+const TIME_BOUNDS_KEY: &str = "watershed.time_bounds";
 
 /// The compressed size up to which a dictionary is worth keeping.
 const DICTIONARY_BYTES_MAX: i64 = 16 << 10;
@@ -133,8 +137,33 @@ fn arrow_schema(schema: &SchemaDescriptor, groups: &[RowGroupMetaData]) -> Resul
             *field = ours;
         }
     }
-    let encoded = encode_arrow_schema(&Schema::new(fields));
+    let time = schema_of(&[Column::Timestamp]);
+    let times = fields.iter().position(|field| *field == time.fields()[0]);
+    let times = times.and_then(|leaf| bounds(groups, leaf));
+    let times = times.map(|(first, last)| (TIME_BOUNDS_KEY.into(), format!("{first} {last}")));
+    let schema = Schema::new_with_metadata(fields, times.into_iter().collect());
+    let encoded = encode_arrow_schema(&schema);
     Ok(KeyValue::new(ARROW_SCHEMA_META_KEY.to_owned(), encoded))
+}
+
+/// The first and the last `timestamp` of a file in microseconds, if every row has one. The schema is
+/// that of [`crate::Pinned::scan_footer`].
+#[must_use]
+pub fn time_bounds(file: &Schema) -> Option<(i64, i64)> {
+    let (first, last) = file.metadata().get(TIME_BOUNDS_KEY)?.split_once(' ')?;
+    first.parse().ok().zip(last.parse().ok())
+}
+
+fn bounds(groups: &[RowGroupMetaData], leaf: usize) -> Option<(i64, i64)> {
+    let all = (i64::MAX, i64::MIN);
+    groups.iter().try_fold(all, |(first, last), group| {
+        match group.column(leaf).statistics()? {
+            Statistics::Int64(of) if of.null_count_opt() == Some(0) => {
+                Some((first.min(*of.min_opt()?), last.max(*of.max_opt()?)))
+            }
+            _ => None,
+        }
+    })
 }
 
 /// Equal bounds prove the value even if the writer truncates long ones.

@@ -1,4 +1,4 @@
-//! Moves casts to dictionaries and derived values into the scans, where files make them cheap.
+//! Moves casts to dictionaries, rounded times and derived values into the scans, where files make them cheap.
 
 use std::sync::Arc;
 
@@ -13,6 +13,8 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::projection::{ProjectionExec, ProjectionExpr, make_with_child};
 use datafusion::physical_plan::union::UnionExec;
 
+use super::time_buckets;
+use crate::scan::lake::buckets::rounded_column;
 use crate::scan::lake::conditions::is_comparison;
 use crate::scan::lake::derived;
 use crate::{Optimization, runtime};
@@ -25,6 +27,7 @@ pub(crate) struct IntoScans;
 
 impl PhysicalOptimizerRule for IntoScans {
     fn optimize(&self, plan: Plan, _: &ConfigOptions) -> Result<Plan> {
+        let plan = plan.transform_down(time_buckets::below_aggregate)?.data;
         let plan = plan.transform_up(over_comparisons)?.data;
         Ok(plan.transform_down(below_union)?.data)
     }
@@ -70,11 +73,14 @@ fn over_comparisons(mut node: Plan) -> Result<Transformed<Plan>> {
 
 fn below_union(node: Plan) -> Result<Transformed<Plan>> {
     let is_dictionary = |field: &FieldRef| matches!(field.data_type(), DataType::Dictionary(..));
+    let is_rounding = |column: &ProjectionExpr| rounded_column(&column.expr).is_some();
     let is_cheaper_in_scan = node
         .downcast_ref::<ProjectionExec>()
         .is_some_and(|projection| {
             (node.schema().fields().iter().any(is_dictionary)
                 && runtime::is_on(Optimization::Dictionaries))
+                || (projection.expr().iter().any(is_rounding)
+                    && runtime::is_on(Optimization::TimeBuckets))
                 || reads_derived(projection)
         });
     if !is_cheaper_in_scan {

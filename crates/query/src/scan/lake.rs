@@ -3,7 +3,9 @@
 //! [`source`] restricts every scan to the tenant's rows.
 
 mod adapter;
+pub(crate) mod buckets;
 pub(crate) mod conditions;
+mod counts;
 pub(crate) mod derived;
 mod files;
 pub(crate) mod portable;
@@ -39,7 +41,7 @@ use watershed_schema::{Column, TenantId};
 
 use super::predicates::Predicates;
 use crate::hot::TIER;
-use crate::{Progress, QueryError};
+use crate::{Optimization, Progress, QueryError, runtime};
 use files::{LakeFiles, Location, bytes_of};
 use source::TenantSource;
 
@@ -55,6 +57,12 @@ pub(crate) fn plan<'a>(
     for (pinned, files) in tables.iter().zip(files) {
         parts.extend(scan(pinned).plan_files(state, files, filters)?);
     }
+    union(parts)
+}
+
+fn union(
+    mut parts: Vec<Arc<dyn ExecutionPlan>>,
+) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
     if parts.len() < 2 {
         return Ok(parts.pop());
     }
@@ -80,17 +88,25 @@ impl Scan<'_> {
         files: Vec<FileToRead>,
         filters: &[Expr],
     ) -> Result<Option<Arc<dyn ExecutionPlan>>, QueryError> {
-        if files.is_empty() {
-            return Ok(None);
+        // A condition needs its columns, so a scan without any wants all rows of the tenant.
+        let is_count = self.schema.fields().is_empty() && filters.is_empty();
+        let (counted, read): (Vec<_>, Vec<_>) = files.into_iter().partition(|file| {
+            is_count
+                && file.owner.as_deref() == Some(self.tenant.as_str())
+                && runtime::applies(Optimization::ManifestCounts)
+        });
+        let mut parts = Vec::new();
+        if !counted.is_empty() {
+            parts.push(counts::plan(self.schema, &counted, self.progress));
         }
-        let url = self.store(state.runtime_env(), &files[0].path)?;
-        let files = files
-            .into_iter()
-            .map(|file| self.partitioned(file))
-            .collect::<Result<Vec<_>, QueryError>>()?;
-        let rows = self.read(state, url, files, filters);
-        let rows = rows.and_then(|rows| self.project(rows));
-        rows.map(Some).map_err(|error| QueryError::of(error, 0))
+        if let Some(first) = read.first() {
+            let url = self.store(state.runtime_env(), &first.path)?;
+            let files = read.into_iter().map(|file| self.partitioned(file));
+            let rows = self.read(state, url, files.collect::<Result<_, _>>()?, filters);
+            parts.push(rows.and_then(|rows| self.project(rows)));
+        }
+        let parts = parts.into_iter().collect::<Result<_>>();
+        union(parts.map_err(|error| QueryError::of(error, 0))?)
     }
 
     /// Makes the store of this file known to the query; all files of a table are in one.

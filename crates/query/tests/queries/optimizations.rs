@@ -43,7 +43,13 @@ fn case(optimization: Optimization) -> (Option<&'static str>, Sign) {
             "SELECT id FROM events WHERE json_get(properties, 'n') = '7' ORDER BY id",
             Sign::None,
         ),
-        Optimization::HeaderCounts => ("SELECT count(*) FROM events", Sign::FewerReads),
+        Optimization::HeaderCounts | Optimization::ManifestCounts => {
+            ("SELECT count(*) FROM events", Sign::FewerReads)
+        }
+        Optimization::TimeBuckets => (
+            "SELECT date_trunc('hour', timestamp), count(*) FROM events GROUP BY 1 ORDER BY 1",
+            Sign::FewerReads,
+        ),
         Optimization::CachedStates => (
             "SELECT date_trunc('hour', timestamp), count(*) FROM events GROUP BY 1 ORDER BY 1",
             Sign::None,

@@ -11,8 +11,8 @@ use std::sync::Arc;
 use arrow::array::{Array as _, ArrayRef, AsArray as _, Int32Array, RecordBatch, new_null_array};
 use arrow::compute::{cast, concat, take};
 use arrow::datatypes::{DataType, FieldRef, Int32Type, Schema, SchemaRef};
-use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
+use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ColumnarValue, Operator};
 use datafusion::physical_expr::expressions::{BinaryExpr, CastExpr, Column, Literal, lit};
 use datafusion::physical_expr::utils::collect_columns;
@@ -25,7 +25,7 @@ use parking_lot::Mutex;
 use watershed_lake::ONLY_VALUE_KEY;
 
 use super::used_values::UsedValues;
-use super::{derived, repeated};
+use super::{buckets, derived, repeated};
 use crate::Optimization;
 use crate::runtime::{self, width};
 
@@ -98,7 +98,9 @@ struct Adapter {
 impl PhysicalExprAdapter for Adapter {
     fn rewrite(&self, expr: Expr) -> Result<Expr> {
         let expr = derived::substitute(expr, &self.file)?.transform_down(|part| {
-            Ok(match self.only_value(&part) {
+            let text = self.only_value(&part).map(ScalarValue::from);
+            let value = text.or_else(|| buckets::only_bucket(&part, &self.file));
+            Ok(match value {
                 Some(value) => Transformed::yes(lit(value)),
                 None => Transformed::no(part),
             })

@@ -1,4 +1,4 @@
-//! Columns that are the same in all rows of a file, and buckets of time.
+//! Columns and time buckets that are the same in all rows of a file.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,15 +34,15 @@ async fn world() -> (Cold, Engine, Vec<Event>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn buckets_are_counted_again_without_reading_the_files() {
+async fn buckets_of_whole_files_are_counted_without_reading_them() {
     let (cold, engine, events) = world().await;
     let half_past = "date_bin(INTERVAL '1 hour', timestamp, TIMESTAMP '1970-01-01 00:30:00')";
-    for (bucket, width_us, origin_us) in [
-        ("date_trunc('minute', timestamp)", HOUR_US / 60, 0),
-        (half_past, HOUR_US, HOUR_US / 2),
-        ("date_trunc('day', timestamp)", 24 * HOUR_US, 0),
-        ("time_bucket('hour', timestamp)", HOUR_US, 0),
-        ("date_bin(INTERVAL '2 hours', timestamp)", 2 * HOUR_US, 0),
+    for (bucket, width_us, origin_us, read_at_first) in [
+        ("date_trunc('minute', timestamp)", HOUR_US / 60, 0, 6),
+        (half_past, HOUR_US, HOUR_US / 2, 6),
+        ("date_trunc('day', timestamp)", 24 * HOUR_US, 0, 0),
+        ("time_bucket('hour', timestamp)", HOUR_US, 0, 0),
+        ("date_bin(INTERVAL '2 hours', timestamp)", 2 * HOUR_US, 0, 0),
     ] {
         let mut counts = BTreeMap::new();
         for event in &events {
@@ -56,7 +56,7 @@ async fn buckets_are_counted_again_without_reading_the_files() {
                 "SELECT to_unixtime(b) || ' ' || n FROM \
                  (SELECT {bucket} AS b, count(*) AS n FROM events WHERE {condition} GROUP BY 1) ORDER BY b"
             );
-            for files_read in [6, 0] {
+            for files_read in [read_at_first, 0] {
                 assert_eq!(query(&engine, "default", &sql).await, expected, "{sql}");
                 assert_eq!(cold.store.take(".parquet").len(), files_read, "{sql}");
             }

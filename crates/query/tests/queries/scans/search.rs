@@ -11,7 +11,7 @@ use futures::TryStreamExt as _;
 use watershed_query::{Engine, ErrorKind};
 use watershed_schema::{Seq, ShardId, TenantId};
 
-use super::cold::{Cold, HOUR_US, LIMITS, SHARD};
+use super::cold::{Cold, HOUR_US, LIMITS, SHARD, number};
 use super::hot::Hot;
 use super::model::{Event, first_column, pick, query, stage, timestamp};
 
@@ -213,6 +213,15 @@ async fn keyset_pages_add_up_while_events_arrive() {
 async fn only_the_needed_files_and_batches_are_read() {
     let mut world = World::new().await;
     world.cold.fill(40, 64, 20).await;
+    assert_eq!(
+        number(&world.engine(), "SELECT count(*) FROM events").await,
+        40 * 64
+    );
+    assert_eq!(
+        world.cold.store.take(".parquet").len(),
+        0,
+        "counted from manifests"
+    );
     for batch in 0..20 {
         world.add(
             ShardId(1),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::Command;
+use std::sync::Arc;
 
 use datafusion::parquet::basic::Encoding;
 use fastrand::Rng;
@@ -10,7 +11,8 @@ use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use watershed_lake::storage::Files;
 use watershed_lake::{
-    CompactionLimits, DeleteFilter, Encodings, FileFilter, ShardRows, StagedRange,
+    CACHE_BYTES_DEFAULT, CompactionLimits, DeleteFilter, Encodings, FileFilter, ShardRows,
+    StagedRange,
 };
 use watershed_schema::{Epoch, Seq, TenantId};
 
@@ -19,6 +21,8 @@ use super::model::{Event, pick, query, stage, tenants, texts, timestamp};
 
 /// The first microsecond of the year 1 and the last of 9999.
 const EXTREMES_US: [i64; 2] = [-62_135_596_800_000_000, 253_402_300_799_999_999];
+
+const COUNT: &str = "SELECT '' || count(*) FROM events";
 
 struct Table {
     cold: Cold,
@@ -74,7 +78,8 @@ fn conditions(rng: &mut Rng) -> Vec<Condition> {
 impl Table {
     async fn new(seed: u64, encodings: Encodings) -> Self {
         let (mut cold, mut rng) = (Cold::new().await, Rng::with_seed(seed));
-        let files = Files::default().with_row_group_rows(rng.usize(4..8));
+        let files = Files::default().with_local(Arc::clone(&cold.store) as _);
+        let files = files.with_row_group_rows(rng.usize(4..8));
         cold.lake = open_with(&cold.dir, files.with_encodings(encodings)).await;
         Self {
             cold,
@@ -171,6 +176,9 @@ impl Table {
     async fn check_sql(&mut self, step: &str) {
         let mut checks: Vec<(String, Condition)> = Vec::new();
         for tenant in tenants() {
+            let expected = self.events.iter().filter(|event| event.tenant == tenant);
+            let counted = query(&self.cold.engine(), &tenant, COUNT).await;
+            assert_eq!(counted, [expected.count().to_string()], "{step}: {tenant}");
             checks.push((tenant, ("true".to_owned(), Box::new(|_| true))));
         }
         for condition in conditions(&mut self.rng) {
@@ -257,6 +265,45 @@ async fn life_cycle(seed: u64, encodings: Encodings) -> Table {
     table.check("retention").await;
     table.python("check", &json!(table.versions));
     table
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn count_opens_only_the_files_that_may_have_other_tenants() {
+    let (mut table, tenants) = (Table::new(4, Encodings::Compact).await, tenants());
+    let opened = async |table: &mut Table, step: &str| {
+        table.check_sql(step).await;
+        let engine = table.cold.restarted(CACHE_BYTES_DEFAULT).await;
+        table.cold.store.take("");
+        query(&engine, "acme", COUNT).await;
+        table.cold.store.take(".parquet").len()
+    };
+    table.append(&tenants[1..2], &[0, 5], 40).await;
+    // Truncated bounds cannot tell these two apart.
+    table.append(&tenants[2..3], &[0, 5], 12).await;
+    table.append(&tenants[2..], &[0, 5], 12).await;
+    assert_eq!(opened(&mut table, "own files").await, 0);
+    let victim = table.events.iter().find_map(|event| event.actor.clone());
+    table.delete("acme", victim).await;
+    assert_eq!(opened(&mut table, "deletion of an actor").await, 0);
+
+    for (others, files) in [(&tenants[1..2], 0), (&tenants[..], 1)] {
+        let events = table.random(others, &[5], 20);
+        let rows = Vec::from_iter(events.iter().map(|event| [&event.id, &event.tenant]));
+        let argument = json!({"folder": table.cold.dir.path(), "rows": rows});
+        table.python("append", &argument);
+        table.events.extend(events.into_iter().map(|event| Event {
+            trace: None,
+            actor: None,
+            value: None,
+            number: None,
+            ..event
+        }));
+        assert_eq!(opened(&mut table, "file of PyIceberg").await, files);
+    }
+    table.append(&tenants, &[0, 5], 20).await;
+    assert_eq!(opened(&mut table, "shared file").await, 2);
+    table.delete("acme", None).await;
+    table.check_sql("deletion of the tenant").await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
