@@ -16,7 +16,7 @@ const { values: options } = parseArgs({
     runs: { type: "string", default: "9" },
   },
 });
-const server = await startServer({ flush_interval: "60s", query_nice: 10 });
+const server = await startServer({ flush_interval: "60s" });
 const { page, close } = await startBrowser();
 const stopwatch = await startStopwatch();
 

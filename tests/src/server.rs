@@ -43,9 +43,7 @@ impl Server {
     /// When there is no binary.
     #[must_use]
     pub fn start_with(dir: &Path, flags: &[&str], environment: &[(&str, &str)]) -> Option<Self> {
-        // With their low default priority, queries would starve beside other tests.
-        let environment = [&[("WATERSHED_QUERY_NICE", "0")], environment].concat();
-        Self::start_binary(&binary(), dir, flags, &environment)
+        Self::start_binary(&binary(), dir, flags, environment)
     }
 
     /// Like [`Self::start_with`], with another binary, such as a released one.

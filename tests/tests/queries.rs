@@ -5,4 +5,5 @@ mod fields;
 mod isolation;
 mod messages;
 mod node;
+mod priority;
 mod spilling;

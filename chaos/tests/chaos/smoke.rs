@@ -51,7 +51,6 @@ fn run_alone(flags: &[&str]) -> serde_json::Value {
     let result = dir.path().join("result.json");
     let mut chaos = chaos(&result);
     chaos.args(flags);
-    chaos.env("WATERSHED_QUERY_NICE", "0");
     let status = chaos.status().expect("it runs");
     let report = std::fs::read_to_string(&result).unwrap_or_default();
     assert!(status.success(), "{status}: {report}");

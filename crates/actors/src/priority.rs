@@ -5,6 +5,7 @@
 //! a time and holds no lock, so a client that stops reading delays no other.
 
 use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -20,6 +21,22 @@ const WAIT_MAX: Duration = Duration::from_secs(3);
 /// The node is busy if a window has this many events per core in ordinary writes: 5 000 a second.
 const BUSY_EVENTS: u64 = 1_250;
 const WINDOW: Duration = Duration::from_millis(250);
+
+/// A log entry costs about as much CPU as this many events.
+const ENTRY_EVENTS_MIN: u64 = 10;
+
+static WRITTEN_EVENTS: AtomicU64 = AtomicU64::new(0);
+
+/// The events that the replicas of this process have stored, as leaders or followers. Small writes
+/// count for more. Queries give way while this grows quickly.
+#[must_use]
+pub fn written_events() -> u64 {
+    WRITTEN_EVENTS.load(Ordering::Relaxed)
+}
+
+pub(crate) fn count_entry(events: u64) {
+    WRITTEN_EVENTS.fetch_add(events.max(ENTRY_EVENTS_MIN), Ordering::Relaxed);
+}
 
 /// The scheduler of this process.
 pub static PRIORITY: LazyLock<Priority> = LazyLock::new(|| {

@@ -275,7 +275,10 @@ fn engine(config: &Config, node: &Node, lake: Option<&Lake>) -> anyhow::Result<E
                 .saturating_sub(config.query_deadline.0),
         );
     let lake = lake.map(|lake| Arc::new(lake.for_queries(table_age_max)));
-    watershed_query::set_query_niceness(config.query_nice);
+    watershed_query::set_query_niceness(
+        config.query_nice,
+        watershed_actors::priority::written_events,
+    );
     let is_sharing = config.query_memory.0 == 0;
     let limits = Limits {
         deadline: config.query_deadline.0,

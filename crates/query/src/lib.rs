@@ -72,7 +72,7 @@ pub use nodes::{Connection, DistributionCounts, DistributionSettings, Duplex, Er
 pub use optimization::{Optimization, UnknownOptimization};
 pub use progress::Progress;
 pub use runtime::disk::{SpillSettings, SpillUsage};
-pub use runtime::threads::{request_threads, set_query_niceness};
+pub use runtime::threads::{Threads, request_threads, set_query_niceness};
 pub use runtime::width::of_batch as batch_bytes;
 pub use search_text::{
     SearchPurpose, SearchTerm, TEMPLATE_FIELD, search_condition, search_field, search_purpose,

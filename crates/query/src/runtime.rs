@@ -9,6 +9,7 @@
 pub(crate) mod counted;
 pub(crate) mod disk;
 pub(crate) mod pool;
+mod priority;
 mod scope;
 pub(crate) mod threads;
 pub(crate) mod width;

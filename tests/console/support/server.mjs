@@ -53,7 +53,6 @@ export async function startServer({ binary = BINARY, ...settings } = {}, env = {
     http_addr: "127.0.0.1:0",
     flush_interval: "1h",
     query_deadline: "90s",
-    query_nice: 0,
     ...(process.env.CONSOLE_DIR && { console_dir: process.env.CONSOLE_DIR }),
     ...settings,
   };

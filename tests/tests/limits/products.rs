@@ -169,7 +169,6 @@ pub(crate) async fn send_beside_writes(times: usize) {
     program.env("WATERSHED_ADMIN_KEY", ADMIN);
     let settings = [
         "memory_budget=256MiB",
-        "query_nice=0",
         "query_deadline=2m",
         "pg_addr=127.0.0.1:0",
     ];

@@ -11,7 +11,7 @@ use watershed_tests::{curl, until};
 use crate::limits::{JSON, memory, post, start};
 
 /// The budget of a container of 2 GiB.
-const SETTINGS: [&str; 3] = ["memory_budget=1GiB", "query_nice=0", "pg_addr=127.0.0.1:0"];
+const SETTINGS: [&str; 2] = ["memory_budget=1GiB", "pg_addr=127.0.0.1:0"];
 
 fn panel(node: &Node, sql: &str, display: &str) -> Value {
     let request = json!({ "panels": [{ "query": { "sql": sql }, "display": display }], "from": "2000-01-01" });

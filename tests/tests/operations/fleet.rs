@@ -97,10 +97,6 @@ impl Node {
         for (name, value) in &self.settings {
             command.env(format!("WATERSHED_{}", name.to_uppercase()), value);
         }
-        // As for `Server`; earlier releases do not have this setting.
-        if self.binary == binary() {
-            command.env("WATERSHED_QUERY_NICE", "0");
-        }
         command
             .env("WATERSHED_ENDPOINT", self.grpc())
             .env("NO_COLOR", "1");

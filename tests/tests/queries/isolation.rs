@@ -188,7 +188,6 @@ fn complex_statements_are_refused_everywhere() {
 #[tokio::test]
 async fn slow_queries_block_neither_ingest_nor_shutdown() {
     let node = Node::hot(&[
-        "query_nice=10",
         "query_deadline=10m",
         "query_concurrency=3",
         "drain_timeout=2m",

@@ -49,7 +49,7 @@ impl Acceptor {
             };
             // This protocol only reads, and its messages are parsed in the task of their connection.
             let serving = self.abort.child_token().run_until_cancelled_owned(serving);
-            (self.tasks).spawn_on(serving, watershed_service::request_threads());
+            watershed_service::request_threads().spawn(self.tasks.track_future(serving));
         }
     }
 

@@ -236,7 +236,6 @@ fn start(dir: &Path, network: &Arc<Network>, webhook: &str) -> Cluster {
         ("ALERTS_DESTINATIONS_HOOK_WEBHOOK", webhook.to_owned()),
         ("ALERTS_DESTINATIONS_HOOK_DEFAULT", "true".to_owned()),
         ("LAKE_WAREHOUSE", format!("file://{}/lake", dir.display())),
-        ("QUERY_NICE", "0".to_owned()),
     ];
     Cluster::start(&settings, &variables, dir, network).unwrap()
 }

@@ -20,15 +20,13 @@ use crate::limits::requests::histograms;
 use crate::limits::{JSON, post};
 
 /// The budget is the default of a container of 2 GiB. The deadline only shortens the test.
-const FLAGS: [&str; 8] = [
+const FLAGS: [&str; 6] = [
     "--set",
     "auth=off",
     "--set",
     "memory_budget=1GiB",
     "--set",
     "query_deadline=4s",
-    "--set",
-    "query_nice=0",
 ];
 const CONTAINER_MIB: u64 = 2048;
 /// The number of values and the length of each.
