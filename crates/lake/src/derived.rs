@@ -5,7 +5,6 @@
 //! without the column says nothing about the value: the reader computes it.
 
 pub(crate) mod choice;
-mod paths;
 pub(crate) mod writer;
 
 use std::collections::{BTreeMap, HashMap};

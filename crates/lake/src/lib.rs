@@ -10,6 +10,7 @@ mod derived;
 mod error;
 mod format;
 pub mod integrity;
+pub mod json_path;
 mod maintenance;
 mod manifest_entry;
 mod partitioning;

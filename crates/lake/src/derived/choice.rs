@@ -8,8 +8,9 @@ use watershed_grouping::write_template;
 use watershed_schema::{Column, Kind};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{COLUMNS_MAX, Derivation, Derived, paths};
+use super::{COLUMNS_MAX, Derivation, Derived};
 use crate::format::encoding::ALIKE;
+use crate::json_path;
 
 const PATH_BYTES_MAX: usize = 128;
 /// The paths that are counted, for senders that use ids as keys.
@@ -129,7 +130,7 @@ fn add_members(all: &mut BTreeMap<Derivation, Results>, prefix: &str, json: &str
     let members: BTreeMap<String, &RawValue> = serde_json::from_str(json).unwrap_or_default();
     for (key, value) in members {
         let (path, value) = (format!("{prefix}{key}"), value.get());
-        if path.len() > PATH_BYTES_MAX || !paths::is_supported(&path) {
+        if path.len() > PATH_BYTES_MAX || !json_path::is_supported(&path) {
             continue;
         }
         if !value.starts_with('{') {

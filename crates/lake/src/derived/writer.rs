@@ -11,9 +11,9 @@ use watershed_grouping::write_template;
 use watershed_schema::Column;
 use watershed_traces::{span_kind, span_weight};
 
-use super::paths::Paths;
 use super::{Content, DERIVED_KEY, Derivation, Derived};
 use crate::LakeError;
+use crate::json_path::Paths;
 
 /// A document's values may take twice its length and this. Only paths that contain each other need more.
 const SPARE_BYTES: usize = 4 << 10;

@@ -1,7 +1,4 @@
 //! `json_get(json, path)` and `json_number(json, path)`: one value of a JSON text, found without building the rest.
-//!
-//! A path is keys joined by dots; a place in an array is its number. Keys may hold dots themselves (`http.method`): the
-//! longest key that the path begins with counts.
 
 pub(super) mod has;
 
@@ -13,8 +10,7 @@ use datafusion::common::{Result, exec_err};
 use datafusion::logical_expr::{
     ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
-use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use serde_json::value::RawValue;
+use watershed_lake::json_path;
 
 pub(super) fn text() -> ScalarUDF {
     JsonGet::new("json_get", DataType::Utf8).into()
@@ -92,8 +88,7 @@ fn numbers<'j>(found: impl ExactSizeIterator<Item = Option<&'j str>>) -> ArrayRe
 }
 
 fn found<'j>(json: Option<&'j str>, path: Option<&str>) -> Option<&'j str> {
-    let mut reader = serde_json::Deserializer::from_str(json?);
-    Find(path?).deserialize(&mut reader).ok().flatten()
+    json_path::find(json?, path?)
 }
 
 /// Texts without their quotes; numbers digit by digit as they were sent; objects and arrays as JSON.
@@ -115,123 +110,6 @@ fn as_number(raw: &str) -> Option<f64> {
 
 pub(super) fn parse_number(text: &str) -> Option<f64> {
     text.parse().ok().filter(|value: &f64| value.is_finite())
-}
-
-/// Looks for a path that is not empty in the value that comes next.
-struct Find<'p>(&'p str);
-
-impl<'de> DeserializeSeed<'de> for Find<'_> {
-    type Value = Option<&'de str>;
-
-    fn deserialize<D: Deserializer<'de>>(self, reader: D) -> Result<Self::Value, D::Error> {
-        reader.deserialize_any(self)
-    }
-}
-
-impl<'de> Visitor<'de> for Find<'_> {
-    type Value = Option<&'de str>;
-
-    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("JSON")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
-        // The values below keys that the path starts with, by key length. Of equal keys the last counts.
-        let (mut whole, mut inner) = (None, Vec::new());
-        while let Some(fits) = map.next_key_seed(Key(self.0))? {
-            match fits {
-                Fits::Not => drop(map.next_value::<IgnoredAny>()?),
-                Fits::Whole => whole = Some(map.next_value::<&RawValue>()?.get()),
-                Fits::Part(length) => {
-                    let value = map.next_value_seed(Find(&self.0[length + 1..]))?;
-                    inner.retain(|(other, _)| *other != length);
-                    inner.extend(value.map(|value| (length, value)));
-                }
-            }
-        }
-        Ok(whole.or_else(|| inner.into_iter().max().map(|(_, value)| value)))
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut values: A) -> Result<Self::Value, A::Error> {
-        let (place, rest) = self
-            .0
-            .split_once('.')
-            .map_or((self.0, None), |(place, rest)| (place, Some(rest)));
-        let (wanted, mut found) = (place.parse::<usize>().ok(), None);
-        for index in 0.. {
-            let more = match rest {
-                _ if Some(index) != wanted => values.next_element::<IgnoredAny>()?.map(drop),
-                None => values
-                    .next_element::<&RawValue>()?
-                    .map(|raw| found = Some(raw.get())),
-                Some(rest) => values
-                    .next_element_seed(Find(rest))?
-                    .map(|inside| found = inside),
-            };
-            if more.is_none() {
-                break;
-            }
-        }
-        Ok(found)
-    }
-
-    fn visit_bool<E>(self, _: bool) -> Result<Self::Value, E> {
-        Ok(None)
-    }
-
-    fn visit_i64<E>(self, _: i64) -> Result<Self::Value, E> {
-        Ok(None)
-    }
-
-    fn visit_u64<E>(self, _: u64) -> Result<Self::Value, E> {
-        Ok(None)
-    }
-
-    fn visit_f64<E>(self, _: f64) -> Result<Self::Value, E> {
-        Ok(None)
-    }
-
-    fn visit_str<E>(self, _: &str) -> Result<Self::Value, E> {
-        Ok(None)
-    }
-
-    fn visit_unit<E>(self) -> Result<Self::Value, E> {
-        Ok(None)
-    }
-}
-
-/// The relation of a key to a path.
-enum Fits {
-    Not,
-    Whole,
-    /// The path goes on behind so many bytes and a dot.
-    Part(usize),
-}
-
-struct Key<'p>(&'p str);
-
-impl<'de> DeserializeSeed<'de> for Key<'_> {
-    type Value = Fits;
-
-    fn deserialize<D: Deserializer<'de>>(self, reader: D) -> Result<Fits, D::Error> {
-        reader.deserialize_str(self)
-    }
-}
-
-impl Visitor<'_> for Key<'_> {
-    type Value = Fits;
-
-    fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("a key")
-    }
-
-    fn visit_str<E>(self, key: &str) -> Result<Fits, E> {
-        Ok(match self.0.strip_prefix(key) {
-            Some("") => Fits::Whole,
-            Some(rest) if rest.starts_with('.') => Fits::Part(key.len()),
-            _ => Fits::Not,
-        })
-    }
 }
 
 /// The value in each row, for one path or for one per row. Documents often repeat, so the last one
