@@ -1,6 +1,7 @@
 //! Project rules that no linter knows: dependencies between crates and modules, the shape of files, and prose.
 
 mod cycles;
+mod properties;
 mod prose;
 
 use std::collections::BTreeMap;
@@ -318,6 +319,7 @@ pub(crate) fn faults(root: &Path) -> anyhow::Result<Vec<String>> {
         let text = fs::read_to_string(&file)?;
         if name.ends_with(".rs") {
             faults.extend(file_faults(&name, &text));
+            faults.extend(properties::faults(&name, &text));
         }
         if name != TERMS_FILE {
             faults.extend(prose::violations(root, &name, &text));
@@ -350,7 +352,7 @@ fn manifest_faults(layer: &Layer, manifest: &str) -> Vec<String> {
         .split_once("[dev-dependencies]")
         .map_or("", |(_, tests)| tests);
     let for_tests = |inside: &str| {
-        (inside == "test-support" || FOR_TESTS.contains(&(layer.name, inside)))
+        (inside.starts_with("test-") || FOR_TESTS.contains(&(layer.name, inside)))
             && manifest.matches(&format!("watershed-{inside}")).count()
                 == of_tests.matches(&format!("watershed-{inside}")).count()
     };

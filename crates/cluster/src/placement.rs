@@ -214,6 +214,8 @@ mod tests {
     }
 
     proptest::proptest! {
+        #![proptest_config(watershed_test_seed::properties(1, 256))]
+
         #[test]
         fn balanced_placement_is_even_uses_all_zones_and_stays(
             (nodes, zones) in (1..12u64, 1..5u64),

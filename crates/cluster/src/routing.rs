@@ -271,6 +271,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(watershed_test_seed::properties(1, 256))]
+
         #[test]
         fn a_reader_looks_where_any_generation_wrote(
             changes in proptest::collection::vec(change(), 0..8),

@@ -444,7 +444,7 @@ fn naive(entries: &[Vec<Spec>], request: &ScanRequest) -> Vec<Seq> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(watershed_test_seed::properties(1, 48))]
 
     #[test]
     fn pruning_equals_looking_at_everything(

@@ -32,7 +32,7 @@ fn aliases_and_nesting_are_bounded() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(watershed_test_seed::properties(1, 256))]
 
     #[test]
     fn a_damaged_file_is_refused_or_survives_storing(at in 0..900_usize, cut in 0..4_usize, text in "[-:{}\\[\\]&*|\"'\n é0a]{0,3}") {

@@ -1,7 +1,6 @@
 //! Documents, sampling and the removal of fields.
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngSeed};
 use watershed_schema::{BatchBuilder, Column, EventBatch, TenantId};
 
 use crate::*;
@@ -114,7 +113,7 @@ fn removed_fields_leave_the_bytes_of_the_batch() {
 }
 
 proptest! {
-    #![proptest_config(Config { rng_seed: RngSeed::Fixed(61), failure_persistence: None, ..Config::default() })]
+    #![proptest_config(watershed_test_seed::properties(61, 256))]
 
     #[test]
     fn changed_document_is_refused_or_survives_its_json(at in 0..150_usize, text in "[ -~\n]{0,4}") {

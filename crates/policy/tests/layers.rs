@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngSeed};
 use serde_json::{Map, Value, json};
 use watershed_policy::{Author, Kept, Layers, Limit, Policy, Settings, Stored};
 use watershed_schema::EventType;
@@ -173,7 +172,7 @@ fn author() -> impl Strategy<Value = Author> {
 }
 
 proptest! {
-    #![proptest_config(Config { rng_seed: RngSeed::Fixed(72), failure_persistence: None, ..Config::default() })]
+    #![proptest_config(watershed_test_seed::properties(72, 256))]
 
     #[test]
     fn get_and_apply_change_nothing(own in objects(), defaults in defaults(), settings in settings(), author in author()) {

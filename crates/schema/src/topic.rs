@@ -241,6 +241,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(watershed_test_seed::properties(1, 256))]
+
         #[test]
         fn every_topic_can_be_asked_for(kind in "[a-z]{1,6}", name in ".{0,40}") {
             let topic = of(&kind, &name);

@@ -3,7 +3,6 @@
 use std::io::{Cursor, Write as _};
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngSeed};
 use serde_json::json;
 use sourcemap::SourceMapBuilder;
 use watershed_grouping::{culprit, fingerprint};
@@ -274,7 +273,7 @@ fn changed(mut bytes: Vec<u8>, changes: Vec<(usize, u8)>) -> Vec<u8> {
 }
 
 proptest! {
-    #![proptest_config(Config { rng_seed: RngSeed::Fixed(62), failure_persistence: None, cases: 2_000, ..Config::default() })]
+    #![proptest_config(watershed_test_seed::properties(62, 2_000))]
 
     #[test]
     fn damaged_bundle_is_refused_or_has_the_same_map(changes in prop::collection::vec((any::<usize>(), any::<u8>()), 1..4)) {

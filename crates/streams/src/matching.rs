@@ -242,7 +242,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { cases: 200, ..ProptestConfig::default() })]
+        #![proptest_config(watershed_test_seed::properties(1, 200))]
         #[test]
         fn a_filter_narrowed_by_its_condition_finds_what_both_find(
             wanted in filter(),

@@ -272,6 +272,8 @@ mod tests {
     }
 
     proptest::proptest! {
+        #![proptest_config(watershed_test_seed::properties(1, 256))]
+
         #[test]
         fn text_adds_consumed_events(next in 1..99_u64, seq in 0..99_u64, rest in "[~:0-9x]{0,8}") {
             let tokens = Tokens::new(7);

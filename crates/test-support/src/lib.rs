@@ -21,6 +21,7 @@ use std::time::{Duration, Instant};
 use watershed_schema::TenantId;
 
 pub use node::binary;
+pub use watershed_test_seed::seed;
 
 /// The folder that cargo builds into: programs are in `<target>/<profile>` or below it.
 ///
@@ -32,16 +33,6 @@ pub fn target() -> PathBuf {
     let profile = test.ancestors().find(|folder| folder.join("deps").is_dir());
     let target = profile.and_then(Path::parent);
     target.expect("built by cargo").to_owned()
-}
-
-/// A test's seed: `fixed` in the gate. Long runs add `TEST_SEED`, which they draw and print.
-///
-/// # Panics
-/// When the variable is not a number.
-pub fn seed(fixed: u64) -> u64 {
-    let drawn = std::env::var_os("TEST_SEED");
-    let drawn = drawn.map(|text| text.to_string_lossy().parse::<u32>());
-    fixed + u64::from(drawn.unwrap_or(Ok(0)).expect("TEST_SEED is a number"))
 }
 
 /// Checks that this process may create namespaces and mount file systems.

@@ -152,7 +152,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
+        #![proptest_config(watershed_test_seed::properties(1, 256))]
 
         #[test]
         fn route_of_a_route_is_itself(path in "/[-_./@%#!?a-f0-9é]{0,30}") {
@@ -179,11 +179,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig {
-            rng_seed: prop::test_runner::RngSeed::Fixed(1),
-            failure_persistence: None,
-            ..ProptestConfig::default()
-        })]
+        #![proptest_config(watershed_test_seed::properties(1, 256))]
 
         #[test]
         fn encoded_values_come_back(value in "\\PC{1,12}", has_plus: bool) {

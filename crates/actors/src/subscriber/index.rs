@@ -250,6 +250,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(watershed_test_seed::properties(1, 256))]
+
         #[test]
         fn it_finds_what_each_filter_by_itself_would_take(
             filters in prop::collection::vec(filter(), 1..30),

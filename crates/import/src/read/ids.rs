@@ -71,7 +71,6 @@ fn id_of(line: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     use super::*;
 
@@ -104,7 +103,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+        #![proptest_config(watershed_test_seed::properties(1, 256))]
 
         #[test]
         fn quoted_ids_come_back(ids in prop::collection::vec("[a-c,;\" ä]{1,8}", 1..8)) {

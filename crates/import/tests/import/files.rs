@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use serde_json::json;
 use watershed_import::Options;
 
-use crate::support::{assert_refused, import, import_path, options, seeded};
+use crate::support::{assert_refused, import, import_path, options};
 
 fn gzip(bytes: &[u8]) -> Vec<u8> {
     let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
@@ -21,7 +21,7 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 }
 
 proptest! {
-    #![proptest_config(seeded())]
+    #![proptest_config(watershed_test_seed::properties(1, 64))]
 
     #[test]
     fn csv_reads_the_same_however_it_is_saved(

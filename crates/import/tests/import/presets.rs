@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 use watershed_import::{IdSet, Options, Preset};
 
-use crate::support::{Outcome, import, options, resume, seeded};
+use crate::support::{Outcome, import, options, resume};
 
 const IDENTITY: &str = "event_type event_name actor_id anonymous_id data/previousId traits/plan";
 
@@ -325,7 +325,7 @@ fn umami_page_views_have_no_name() {
 }
 
 proptest! {
-    #![proptest_config(seeded())]
+    #![proptest_config(watershed_test_seed::properties(1, 64))]
 
     /// The helper fails on an event with invalid JSON.
     #[test]

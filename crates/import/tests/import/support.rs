@@ -2,19 +2,9 @@
 
 use std::path::Path;
 
-use proptest::test_runner::{Config, RngSeed};
 use serde_json::Value;
 use watershed_import::{Error, IdSet, Import, Options, Output};
 use watershed_schema::event_json;
-
-pub(crate) fn seeded() -> Config {
-    Config {
-        cases: 64,
-        rng_seed: RngSeed::Fixed(1),
-        failure_persistence: None,
-        ..Config::default()
-    }
-}
 
 /// For files with the columns `at` and `user`.
 pub(crate) fn options() -> Options {

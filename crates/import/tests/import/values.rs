@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use serde_json::{Value, json};
 use watershed_import::{Decimal, Options};
 
-use crate::support::{assert_refused, import, options, seeded};
+use crate::support::{assert_refused, import, options};
 
 /// Patterns, each with the seconds that it resolves and its `--time-format`.
 const FORMS: [(&str, i64, Option<&str>); 20] = [
@@ -54,7 +54,7 @@ fn column(cells: &[&str], options: Options) -> Value {
 }
 
 proptest! {
-    #![proptest_config(seeded())]
+    #![proptest_config(watershed_test_seed::properties(1, 64))]
 
     #[test]
     fn written_times_come_back(seconds in 400_000_000..3_000_000_000_i64, quarters in -48..56) {

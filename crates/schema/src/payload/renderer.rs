@@ -149,6 +149,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(watershed_test_seed::properties(1, 256))]
+
         #[test]
         fn a_renderer_says_the_same_as_for_each_alone(all in proptest::collection::vec(entries(), 1..12)) {
             let mut renderer = Renderer::default();

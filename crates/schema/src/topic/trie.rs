@@ -215,6 +215,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(watershed_test_seed::properties(1, 256))]
+
         #[test]
         fn it_finds_what_a_loop_over_all_patterns_finds(
             patterns in prop::collection::vec("(\\*|>|[ab]{1,2}(\\.[ab]){0,3}(\\.\\*|\\.\\*\\*|\\.>)?)", 1..40),

@@ -219,7 +219,7 @@ fn sharing(parts: &[Event], rows: &[(usize, Event)]) -> EventBatch {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(512))]
+    #![proptest_config(watershed_test_seed::properties(1, 512))]
 
     #[test]
     fn rows_that_share_say_each_its_own(
@@ -244,7 +244,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
+    #![proptest_config(watershed_test_seed::properties(1, 64))]
 
     #[test]
     fn every_form_says_the_same(events in proptest::collection::vec(event(), 1..4), cut in 1u16..178) {

@@ -123,6 +123,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(watershed_test_seed::properties(1, 256))]
+
         #[test]
         fn any_words_are_found_as_by_looking_everywhere(
             list in proptest::collection::vec("[a-c_-]{2,5}", 1..5),

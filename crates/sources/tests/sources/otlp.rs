@@ -431,6 +431,8 @@ fn attributes_beyond_the_limit_are_counted() {
 }
 
 proptest! {
+    #![proptest_config(watershed_test_seed::properties(1, 256))]
+
     #[test]
     fn cut_and_damaged_requests_never_panic(cut in 0usize..600, at in 0usize..600, byte in proptest::num::u8::ANY) {
         let mut request = traces(vec![span(vec![kv("a", text("b"))]), span(vec![])]);

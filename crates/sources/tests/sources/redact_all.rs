@@ -226,7 +226,7 @@ fn json(batch: &EventBatch, row: usize, column: Column) -> Value {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(512))]
+    #![proptest_config(watershed_test_seed::properties(1, 512))]
 
     #[test]
     fn what_is_left_is_what_the_rules_leave(events in proptest::collection::vec(event(), 1..4)) {

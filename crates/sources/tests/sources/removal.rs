@@ -5,7 +5,6 @@
 mod markers;
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngSeed};
 use serde_json::{Value, json};
 use watershed_schema::EventBatch;
 use watershed_sources::redact::{Redaction, Rules};
@@ -253,7 +252,7 @@ fn leaves(path: &str, value: &Value, all: &mut Vec<(String, Value)>) {
 }
 
 proptest! {
-    #![proptest_config(Config { rng_seed: RngSeed::Fixed(61), failure_persistence: None, ..Config::default() })]
+    #![proptest_config(watershed_test_seed::properties(61, 256))]
 
     #[test]
     fn exactly_the_values_below_a_path_are_removed(

@@ -418,7 +418,7 @@ fn metric_lines(request: &ExportMetricsServiceRequest) -> Vec<Vec<u8>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(512))]
+    #![proptest_config(watershed_test_seed::properties(1, 512))]
 
     #[test]
     fn traces_come_back(seed in any::<u64>()) {

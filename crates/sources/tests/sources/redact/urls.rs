@@ -3,7 +3,6 @@
 use std::sync::LazyLock;
 
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use watershed_schema::Column;
 use watershed_sources::redact::Redaction;
 
@@ -25,7 +24,7 @@ fn urls_lose_their_secrets_in_columns_and_in_json() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+    #![proptest_config(watershed_test_seed::properties(1, 256))]
 
     #[test]
     fn any_url_keeps_exactly_what_is_no_secret(

@@ -363,7 +363,7 @@ fn long_name_with_many_lines_is_refused_at_the_limit() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 48, rng_seed: proptest::test_runner::RngSeed::Fixed(57), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(watershed_test_seed::properties(57, 48))]
 
     #[test]
     fn every_argument_is_in_the_message(format in "[%sdoü ]{0,12}", arguments in prop::collection::vec("[A-Z%]{1,4}", 0..4)) {
