@@ -54,14 +54,10 @@ test("a missing map is named with its command, and one that comes late makes the
     /dist\/app.js.*watershed sourcemaps upload dist --release '1'/s,
   );
   for (const release of ["1", "2"]) await upload(nodes[0], release);
-  for (const node of nodes)
-    await eventually(async () => {
-      await node.json("/v1/native", native("probe", "2"));
-      assert.match(
-        (await node.sql("SELECT error_stack FROM events ORDER BY timestamp DESC LIMIT 1"))[0].error_stack,
-        /cart.js/,
-      );
-    });
+  await Promise.all(nodes.map((node) => node.json("/v1/native", native("probe", "2"))));
+  await eventually(async () =>
+    assert.deepEqual((await groupsOf(nodes[0], "service:probe")).lines, ["add (cart.js) 3 2"]),
+  );
   const [late] = (await groupsOf(nodes[2], "service:early")).all[0].occurrences;
   assert.deepEqual(
     [failedLine(late), late.raw_stack, late.missing_maps],
@@ -166,10 +162,8 @@ test("a map of 40 MB is stored and applied, and one beyond the limit is refused"
   };
   await assert.rejects(uploadWith(51_000_000), /limit 50331648/);
   await uploadWith(40_000_000);
-  await eventually(async () => {
-    await server.json("/v1/native", native("large", "1"));
-    assert.match(`${(await groupsOf(server, "service:large")).lines}`, /add \(cart.js\)/);
-  });
+  await server.json("/v1/native", native("large", "1"));
+  await eventually(async () => assert.match(`${(await groupsOf(server, "service:large")).lines}`, /add \(cart.js\)/));
 });
 
 test("a backup has the maps, old releases expire, and a map that is damaged later fails no request", async (context) => {

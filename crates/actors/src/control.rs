@@ -23,6 +23,8 @@ use crate::{Method, StartError};
 
 const FOUND_DEADLINE: Duration = Duration::from_secs(10);
 const FRESH_DEADLINE: Duration = Duration::from_secs(5);
+/// The wait for another node to apply a change.
+const CATCH_UP_DEADLINE: Duration = Duration::from_secs(3);
 /// The interval between attempts to propose a command.
 const PROPOSE_AGAIN: Duration = Duration::from_millis(200);
 const LOOK_AGAIN: Duration = Duration::from_millis(2);
@@ -100,6 +102,17 @@ impl ControlHandle {
     pub(crate) async fn fresh(&self) -> Result<Arc<ControlView>, GroupError> {
         self.catch_up(|_| false).await?;
         Ok(self.view())
+    }
+
+    /// Waits until the views of all nodes have everything that was decided before now. A node that
+    /// fails or is slow is left out; it catches up by itself.
+    pub(crate) async fn refresh_all(&self) {
+        let (route, view) = (&self.route, self.view());
+        let others = view.current_nodes().map(|(id, _)| id);
+        let others = others.filter(|id| *id != route.me && route.is_reachable(*id));
+        let request = |id| route.request_node(id, Method::CatchUp, Bytes::new(), CATCH_UP_DEADLINE);
+        let others = futures::future::join_all(others.map(request));
+        drop(tokio::join!(self.fresh(), others));
     }
 
     /// Waits until the view has every change of the routing before now. A replica whose disk hangs

@@ -157,6 +157,12 @@ impl ObjectLog {
         }
     }
 
+    /// Waits briefly until all nodes use the changes that were acknowledged, also where they read
+    /// their own replica without a confirmation.
+    pub async fn await_all_nodes(&self) {
+        Box::pin(self.control.refresh_all()).await;
+    }
+
     /// Deletes the expected version of an object.
     ///
     /// # Errors

@@ -55,6 +55,8 @@ pub enum Method {
     Fence = 63,
     /// The events that the node has received; [`watershed_schema::proto::PeerUsage`].
     Usage = 64,
+    /// Apply all that the control group has decided; no body. Releases up to 0.1.3 refuse it.
+    CatchUp = 65,
 }
 
 impl Method {
@@ -83,6 +85,7 @@ impl Method {
                 Self::Merge,
                 Self::Fence,
                 Self::Usage,
+                Self::CatchUp,
             ])
             .find(|method| *method as u8 == number)
     }

@@ -83,6 +83,7 @@ impl Gateway {
             Method::Merge => self.merge(body).await,
             Method::DeadLetters => self.dead_letters(group).await,
             Method::Usage => self.usage(body),
+            Method::CatchUp => self.catch_up(group).await,
             Method::RecentIds => self.recent_ids(group).await,
             // The controller gives no work to a node that reports no replicas.
             Method::Replicas if self.local.is_stopping() => Ok(PeerAnswer::default()),
@@ -92,6 +93,12 @@ impl Gateway {
             refusal: Some(refusal),
             ..PeerAnswer::default()
         })
+    }
+
+    async fn catch_up(&self, group: GroupId) -> Result<PeerAnswer, PeerRefusal> {
+        let control = self.control().ok_or_else(|| absent(group))?;
+        control.fresh().await.map_err(of_group)?;
+        Ok(PeerAnswer::default())
     }
 
     fn usage(&self, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {

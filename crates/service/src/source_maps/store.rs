@@ -110,8 +110,11 @@ impl Service {
                 .await
             {
                 Err(ObjectError::Conflict(_)) => {}
-                // This node's next event has the maps.
-                Ok(_) => return self.parts.node.refresh_control().await.or(Ok(())),
+                Ok(_) => {
+                    // The next event has the maps, whichever node receives it.
+                    self.parts.node.objects().await_all_nodes().await;
+                    return Ok(());
+                }
                 Err(error) => return Err(refusal(error)),
             }
         }
