@@ -1,14 +1,12 @@
 /** @file The console behind nginx: with the setup of the docs, and with settings left out. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
-import { createServer } from "node:net";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { CHROMIUM, rows, settled, startBrowser } from "./support/browser.mjs";
 import { logs } from "./support/data.mjs";
-import { eventually, listen, ROOT, startServer, TARGET, temporaryFolder } from "./support/server.mjs";
+import { eventually, freeAddress, ROOT, startServer, TARGET, temporaryFolder } from "./support/server.mjs";
 
 const key = crypto.randomUUID();
 const server = await startServer({ admin_key: key, http_allowed_hosts: "events.test" });
@@ -16,8 +14,7 @@ CHROMIUM.args.push("--no-proxy-server", "--host-resolver-rules=MAP *.test 127.0.
 const { page, close } = await startBrowser();
 
 const folder = temporaryFolder();
-const reservation = createServer();
-const address = await listen(reservation);
+const address = await freeAddress();
 const port = address.split(":")[1];
 const documented = readFileSync(join(ROOT, "docs/operations.md"), "utf8").split("```nginx")[1].split("```")[0];
 writeFileSync(join(folder, "passwords"), "ada:{PLAIN}tea\n");
@@ -35,7 +32,6 @@ writeFileSync(
     }
   }`,
 );
-await once(reservation.close(), "close");
 const nginx = spawn(join(TARGET, "foreign/nginx/usr/sbin/nginx"), ["-p", folder, "-c", "nginx.conf", "-e", "stderr"], {
   stdio: "inherit",
 });

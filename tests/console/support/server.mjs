@@ -131,14 +131,35 @@ export async function listen(server) {
   return `127.0.0.1:${/** @type {import("node:net").AddressInfo} */ (server.address()).port}`;
 }
 
+/**
+ * A `host:port` for a server that needs a fixed address. No other test gets it while this process lives, and no
+ * outgoing connection does: the range and the reservation on 127.0.0.2 are those of `tests/src/ports.rs`.
+ */
+export async function freeAddress() {
+  const [first, count] = [10_000, 22_000];
+  const bind = async (/** @type {number} */ port, /** @type {string} */ host) => {
+    const server = createServer().listen(port, host).unref();
+    return once(server, "listening").then(
+      () => server,
+      () => undefined,
+    );
+  };
+  for (let tried = 0; tried < count; tried++) {
+    const port = first + ((process.pid + tried) % count);
+    const probe = (await bind(port, "127.0.0.2")) && (await bind(port, "127.0.0.1"));
+    if (!probe) continue;
+    await once(probe.close(), "close");
+    return `127.0.0.1:${port}`;
+  }
+  throw new Error("no port is free");
+}
+
 /** Starts three nodes and waits until each has a replica of every shard. @param {Record<string, string | number>} settings */
 export async function startCluster(settings = {}) {
   const folder = temporaryFolder();
   const shared = { cluster_secret_file: join(folder, "secret"), lake_dir: join(folder, "lake"), ...settings };
   writeFileSync(shared.cluster_secret_file, crypto.randomUUID(), { mode: 0o600 });
-  const reservations = [createServer(), createServer(), createServer()];
-  const addresses = await Promise.all(reservations.map(listen));
-  await Promise.all(reservations.map((reservation) => once(reservation.close(), "close")));
+  const addresses = [await freeAddress(), await freeAddress(), await freeAddress()];
   const nodes = await Promise.all(
     addresses.map(async (address, index) => {
       const own = { cluster_addr: address, advertise_addr: address, zone: `zone-${"abc"[index]}` };

@@ -1,13 +1,11 @@
 /** @file Runs a copy of `examples/shop` as its README says, with the packages that `cargo xtask prepare` installed. */
 import { execFile } from "node:child_process";
-import { once } from "node:events";
 import { chownSync, cpSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
-import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { promisify } from "node:util";
 import { start } from "./programs.mjs";
-import { listen, ROOT, TARGET, temporaryFolder } from "./server.mjs";
+import { freeAddress, ROOT, TARGET, temporaryFolder } from "./server.mjs";
 
 const POSTGRESQL = "/usr/lib/postgresql/15/bin";
 const run = promisify(execFile);
@@ -27,9 +25,7 @@ async function startDatabase() {
     "-D data -U postgres -A trust -E UTF8 --locale=C --no-sync".split(" "),
     options,
   );
-  const reservation = createServer();
-  const [host, port] = (await listen(reservation)).split(":");
-  await once(reservation.close(), "close");
+  const [host, port] = (await freeAddress()).split(":");
   const words = ["-D", "data", "-F", "-h", host, "-p", port, "-k", ""];
   const { stop } = await start(join(POSTGRESQL, "postgres"), words, /ready to accept connections/, options);
   return { url: `postgresql://postgres@${host}:${port}/postgres`, stop: () => stop("SIGQUIT") };
