@@ -4,7 +4,8 @@
 
 The generator is a Python file with `arguments(words)` and `requests(arguments)`, which yields
 the number of points and the body of each request. Its load `node` has 500 series a target,
-and `app` 60, two thirds of them histograms. `cargo xtask prepare` installs the other servers.
+and `app` 60, two thirds of them histograms. The first target restarts after three fifths of the
+steps. `cargo xtask prepare` installs the other servers.
 Fails if Watershed's answers differ from those of Prometheus. Prints JSON.
 """
 
@@ -79,6 +80,12 @@ class Load:
             while head := file.read(8):
                 points, length = struct.unpack("<II", head)
                 yield points, file.read(length)
+
+    def has_start(self, at: float) -> bool:
+        """Whether the window that ends here has the first points, or the restart of the generator's first target."""
+        steps = [0, self.options.steps * 3 // 5]
+        # A target reports at some time within its step.
+        return any(0 <= at - self.options.start - step * INTERVAL_S <= WINDOW_S + INTERVAL_S for step in steps)
 
     def paths(self, server: str) -> dict[str, str]:
         start, end = self.options.start, self.options.start + self.options.steps * INTERVAL_S
@@ -244,7 +251,7 @@ def run_victoriametrics(load: Load, folder: Path, results: Report) -> Report:
         return report
 
 
-def largest_difference(name: str, ours: list[Any], theirs: list[Any]) -> float:
+def largest_difference(load: Load, name: str, ours: list[Any], theirs: list[Any]) -> float:
     """The largest relative difference of values. Labels and times must be equal."""
     if isinstance(theirs[0], str):
         # The generator writes no `target_info` to Prometheus.
@@ -257,13 +264,14 @@ def largest_difference(name: str, ours: list[Any], theirs: list[Any]) -> float:
     )
     if unpaired := mine.keys() ^ other.keys():
         sys.exit(f"{name}: only one server has {min(unpaired)}")
-    by_time: dict[float, float] = {}
-    for key, value in mine.items():
-        if repr(value) != repr(other[key]):
-            relative = abs(value - other[key]) / max(abs(value), abs(other[key]), 1e-300) if math.isfinite(value - other[key]) else math.inf
-            by_time[key[1]] = max(by_time.get(key[1], 0.0), relative)
     # Prometheus does not use start times, so the windows with the start or with a restart differ.
-    return max(sorted(by_time.values())[: -2 * WINDOW_S // INTERVAL_S], default=0.0)
+    pairs = [(value, other[key]) for key, value in mine.items() if not load.has_start(key[1])]
+    if not pairs:
+        sys.exit(f"{name}: every window has a start or a restart; raise --steps")
+    differences = (
+        abs(a - b) / max(abs(a), abs(b), 1e-300) if math.isfinite(a - b) else math.inf for a, b in pairs if repr(a) != repr(b)
+    )
+    return max(differences, default=0.0)
 
 
 def measure(load: Load) -> Report:
@@ -279,7 +287,7 @@ def measure(load: Load) -> Report:
     if load.options.baseline:
         report["baseline"] = fill_watershed(load.options.baseline, load, folder / "baseline", [])
     for name in results["watershed"].keys() & results["prometheus"].keys():
-        difference = largest_difference(name, results["watershed"][name], results["prometheus"][name])
+        difference = largest_difference(load, name, results["watershed"][name], results["prometheus"][name])
         report["watershed"][name]["difference_from_prometheus"] = difference
     return report
 
