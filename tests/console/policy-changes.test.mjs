@@ -2,7 +2,6 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { click, startBrowser, visit } from "./support/browser.mjs";
 import { adminsOf, clientOf, DAY, event, file, run } from "./support/policies.mjs";
 import { eventually, startServer, temporaryFolder } from "./support/server.mjs";
 
@@ -167,8 +166,8 @@ test("an empty file and a search that selects almost all need --yes, and 1B even
   assert.equal(code, 0);
 });
 
-test("a lost exemption is shown, and a terminal and the console ask", async (t) => {
-  const { operator, admin, key } = await adminsOf(server, "exempt", admin_key);
+test("a lost exemption is shown, and a terminal asks", async () => {
+  const { operator, admin } = await adminsOf(server, "exempt", admin_key);
   const EXEMPT = { rules: [{ name: "keep", where: "service:pay", sample: 1 }] };
   await admin.apply(EXEMPT);
   await operator.json("policy?defaults=true", { rules: [{ name: "pay", where: "service:pay", drop: true }] });
@@ -180,20 +179,6 @@ test("a lost exemption is shown, and a terminal and the console ask", async (t) 
   assert.equal((await admin.policies(["delete"], "y")).code, 0);
   await admin.apply(EXEMPT);
   assert.equal((await admin.apply("{}")).code, 0, "a script needs no --yes");
-
-  await admin.apply(EXEMPT);
-  await operator.apply("retention: {log: 7d}", "--yes");
-  const { page, close } = await startBrowser();
-  t.after(close);
-  await page.addInitScript((key) => sessionStorage.setItem("key", key), key);
-  await visit(page, server, "usage", { tab: "policy" });
-  assert.match(await page.locator("main").innerText(), /of log stays 30d until.*operator's document also applies/s);
-  await page.getByRole("button", { name: "Delete the rule keep" }).click();
-  await page.getByRole("button", { name: "Apply", exact: true }).click();
-  assert.match(await page.locator("dialog").innerText(), /"keep": exempt.*drops 10 .*10 log of pay, 1 of them errors/s);
-  assert.deepEqual((await admin.json("policy")).policy, EXEMPT);
-  await click(page.getByRole("button", { name: "Apply it" }));
-  await eventually(async () => assert.deepEqual((await admin.json("policy")).policy, {}));
 });
 
 test("a limit is stored although the preview's queries time out", async (t) => {

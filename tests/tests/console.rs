@@ -1,27 +1,9 @@
-//! Runs the tests of the web console and its HTTP endpoints, which are in `tests/console` and drive Chromium.
+//! Runs the suites in `tests/console` that drive Chromium.
 
-use std::path::Path;
-use std::process::Command;
+use crate::scripts::run_suite;
 
 fn run(suite: &str) {
-    run_with(suite, &[]);
-}
-
-fn run_with(suite: &str, environment: &[(&str, &Path)]) {
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("console/{suite}.test.mjs"));
-    let status = Command::new("node")
-        .arg("--test-reporter=spec")
-        .arg(file)
-        .env("CARGO_TARGET_DIR", watershed_tests::target())
-        .envs(environment.iter().copied())
-        .status()
-        .expect("node is installed");
-    assert!(status.success(), "{suite}.test.mjs failed");
-}
-
-#[test]
-fn api() {
-    run("api");
+    run_suite(suite, true, &[]);
 }
 
 #[test]
@@ -50,50 +32,13 @@ fn keys() {
 }
 
 #[test]
-fn logic() {
-    run("logic");
-}
-
-#[test]
-fn meters() {
-    run("meters");
-}
-
-#[test]
 fn models() {
     run("models");
 }
 
 #[test]
-fn patterns() {
-    run("patterns");
-}
-
-#[test]
-fn policies() {
-    run("policies");
-}
-
-#[test]
-fn policy_changes() {
-    run("policy-changes");
-}
-
-#[test]
-fn policy_previews() {
-    run("policy-previews");
-}
-
-#[test]
-fn policy_upgrade() {
-    let dir = tempfile::tempdir().expect("a folder");
-    let released = watershed_tests::released::binary("7679caa", dir.path().join("released"));
-    run_with("policy-upgrade", &[("RELEASED_BINARY", &released)]);
-}
-
-#[test]
-fn reload() {
-    run("reload");
+fn policy_page() {
+    run("policy-page");
 }
 
 #[test]
@@ -102,23 +47,8 @@ fn rows() {
 }
 
 #[test]
-fn sampling() {
-    run("sampling");
-}
-
-#[test]
 fn sentry() {
     run("sentry");
-}
-
-#[test]
-fn sentry_setups() {
-    run("sentry-setups");
-}
-
-#[test]
-fn services() {
-    run("services");
 }
 
 #[test]
@@ -242,13 +172,6 @@ mod long {
     #[test]
     fn shop() {
         run("shop");
-    }
-
-    #[test]
-    fn usage_upgrade() {
-        let dir = tempfile::tempdir().expect("a folder");
-        let released = watershed_tests::released::binary("7679caa", dir.path().join("released"));
-        run_with("usage-upgrade", &[("RELEASED_BINARY", &released)]);
     }
 
     #[test]

@@ -13,6 +13,7 @@ mod operations;
 mod promql;
 mod queries;
 mod reading;
+mod scripts;
 mod senders;
 mod sources;
 mod storage;

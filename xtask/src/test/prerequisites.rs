@@ -29,10 +29,7 @@ const NEED_ROOT: &str =
     | test(=files::a_full_disk_loses_nothing_and_recovers)
     | test(=access::modes::exposed_node_warns_until_it_has_a_key_and_logs_no_key)
     | test(=storage::retries::replica_that_caught_up_by_a_snapshot_recognises_retries)";
-const NEED_CHROMIUM: &str = "(test(#console::*) - test(=console::api) - test(=console::logic)
-    - test(=console::policy_previews) - test(=console::policy_upgrade)
-    - test(=console::meters) - test(=console::patterns) - test(=console::sampling)
-    - test(=console::long::usage_upgrade) - test(=console::sentry_setups))
+const NEED_CHROMIUM: &str = "test(#console::*)
     | test(#ingest::browser::*) | test(#ingest::segment_browser::*) | test(#ingest::long::shop::*)
     | test(=reading::jaeger::long::ui_shows_search_trace_and_dependencies)
     | test(=limits::browsers::chromium_reads_only_from_allowed_origins)

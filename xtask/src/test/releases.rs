@@ -12,8 +12,8 @@ const NEED_BINARIES: &str = "(test(#operations::rolling::*)
     - test(=operations::rolling::long::secret_and_tls_are_rolled_out_without_an_outage))
     | test(=reading::error_statuses::upgrade_keeps_statuses_and_links_and_finds_no_new_error)
     | test(=operations::keys::long::key_committed_by_released_nodes_applies_after_their_upgrade)
-    | test(=console::policy_upgrade)
-    | test(=console::long::usage_upgrade)
+    | test(=scripts::policy_upgrade)
+    | test(=scripts::long::usage_upgrade)
     | test(=lake::r2::long::tables_of_each_release_are_continued)
     | test(#long::upgrade::*) & binary(kubernetes)";
 /// A lake of a million rows, too large for the repository.

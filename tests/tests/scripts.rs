@@ -1,0 +1,102 @@
+//! Runs the suites in `tests/console` that need no browser, so a machine without Chromium has them too.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+pub(crate) fn run_suite(suite: &str, has_browser: bool, environment: &[(&str, &Path)]) {
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("console/{suite}.test.mjs"));
+    let text = fs::read_to_string(&file).expect("the suite exists");
+    assert_eq!(
+        text.contains("support/browser.mjs"),
+        has_browser,
+        "{suite}: a suite with a browser belongs in console.rs, and any other in scripts.rs"
+    );
+    let status = Command::new("node")
+        .arg("--test-reporter=spec")
+        .arg(file)
+        .env("CARGO_TARGET_DIR", watershed_tests::target())
+        .envs(environment.iter().copied())
+        .status()
+        .expect("node is installed");
+    assert!(status.success(), "{suite}.test.mjs failed");
+}
+
+fn run(suite: &str) {
+    run_suite(suite, false, &[]);
+}
+
+fn run_upgrade(suite: &str) {
+    let dir = tempfile::tempdir().expect("a folder");
+    let released = watershed_tests::released::binary("7679caa", dir.path().join("released"));
+    run_suite(suite, false, &[("RELEASED_BINARY", &released)]);
+}
+
+#[test]
+fn api() {
+    run("api");
+}
+
+#[test]
+fn logic() {
+    run("logic");
+}
+
+#[test]
+fn meters() {
+    run("meters");
+}
+
+#[test]
+fn patterns() {
+    run("patterns");
+}
+
+#[test]
+fn policies() {
+    run("policies");
+}
+
+#[test]
+fn policy_changes() {
+    run("policy-changes");
+}
+
+#[test]
+fn policy_previews() {
+    run("policy-previews");
+}
+
+#[test]
+fn policy_upgrade() {
+    run_upgrade("policy-upgrade");
+}
+
+#[test]
+fn reload() {
+    run("reload");
+}
+
+#[test]
+fn sampling() {
+    run("sampling");
+}
+
+#[test]
+fn sentry_setups() {
+    run("sentry-setups");
+}
+
+#[test]
+fn services() {
+    run("services");
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn usage_upgrade() {
+        run_upgrade("usage-upgrade");
+    }
+}
