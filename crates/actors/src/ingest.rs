@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use watershed_memory::request::{Exceeded, Scope};
 use watershed_schema::EventBatch;
 
-use crate::shards::Shards;
+use crate::control::shards::Shards;
 use crate::{AppendError, Appended, Permit};
 pub use turns::Sender;
 
@@ -175,7 +175,7 @@ impl Ingest {
 
     pub(crate) async fn stop(&self) {
         for actor in &self.actors {
-            crate::supervisor::join(actor).await;
+            crate::common::supervisor::join(actor).await;
         }
         *self.turns.lock() = None;
     }

@@ -1,5 +1,6 @@
 //! Everything local: the shards of this node, the routing, the budget, the actors.
 
+pub(crate) mod gateway;
 mod lake;
 mod meters;
 
@@ -14,24 +15,24 @@ use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{FoundCluster, JoinNode};
 use watershed_schema::{EventBatch, NodeId, TenantId};
 
-use crate::archive::ArchiverHandle;
+use crate::archiver::ArchiverHandle;
+use crate::archiver::hot_retention::Retention;
+use crate::common::supervisor::{self, Supervisor};
+use crate::common::tick::{Now, Tick as _};
 use crate::control::ControlHandle;
-use crate::control_log::ControlLog;
-use crate::controller::Controller;
+use crate::control::controller::Controller;
+use crate::control::objects::ObjectLog;
+use crate::control::operator::Operator;
+use crate::control::replica_manager::ReplicaManager;
+use crate::control::shards::Shards;
+use crate::control::table_log::TableLog;
+use crate::control::trim::ControlLog;
 use crate::ingest::{Ingest, IngestError, Ingested, Sender};
-use crate::objects::ObjectLog;
-use crate::opening::Opening;
-use crate::operator::Operator;
-use crate::peers::Alone;
-use crate::replica::{AppendError, Appended, ReadError, Replica};
-use crate::replica_manager::ReplicaManager;
-use crate::retention::Retention;
 use crate::shard::ShardHandle;
-use crate::shards::Shards;
+use crate::shard::opening::Opening;
+use crate::shard::peers::Alone;
+use crate::shard::replica::{AppendError, Appended, ReadError, Replica};
 use crate::subscriber::{Course, Filter, Hub, OnLag, Pages, Subscriber};
-use crate::supervisor::{self, Supervisor};
-use crate::table_log::TableLog;
-use crate::tick::{Now, Tick as _};
 use crate::{Backlog, Budget, Gateway, Peers, Permit, Settings, StartError};
 
 /// Replicas that a shard has, as soon as there are so many nodes.
@@ -142,7 +143,7 @@ impl Node {
         tables.open(control.clone());
         let control_log = ControlLog::new(control.clone(), settings.storage.clone());
         let control_log = control_log.start(supervisor.get_cell()).await?;
-        crate::archive::replace_lost_shards(&settings, &control, lake.as_deref())
+        crate::archiver::replace_lost_shards(&settings, &control, lake.as_deref())
             .await
             .map_err(StartError::storage)?;
         let replica_manager = ReplicaManager::new(opening.clone(), control.clone());

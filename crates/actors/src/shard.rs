@@ -1,14 +1,15 @@
-//! Handles on all shards, wherever their replicas are.
+//! The shard actor, in `replica`, and the way to a shard from any node, in `handle`.
 
-mod append;
-mod coverage;
-mod erasure;
-mod expiry;
 mod handle;
-mod mirror;
-mod stale;
-pub(crate) mod wire;
+pub(crate) mod local;
+pub(crate) mod opening;
+pub(crate) mod peers;
+pub(crate) mod raft_store;
+pub mod recovery;
+pub(crate) mod replica;
+pub(crate) mod route;
+pub(crate) mod rule_tasks;
+pub mod seed;
 
-pub(crate) use erasure::ERASURE_LEASE;
-pub use handle::ShardHandle;
-pub use stale::StaleReplica;
+pub(crate) use handle::{ERASURE_LEASE, wire};
+pub use handle::{ShardHandle, StaleReplica};

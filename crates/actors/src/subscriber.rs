@@ -23,9 +23,9 @@ pub use filter::{Filter, FilterError};
 pub(crate) use hub::Hub;
 pub use pages::Pages;
 
-use crate::replica::{Erased, ReadError};
+use crate::control::shards::Shards;
 use crate::shard::ShardHandle;
-use crate::shards::Shards;
+use crate::shard::replica::{Erased, ReadError};
 use hub::{Sleeper, SleeperPosition};
 
 /// The number of events skipped during a sleep at which the consumer gets an empty step.

@@ -8,7 +8,7 @@ use watershed_schema::{Row, Seq, ShardId, TenantId};
 
 use super::Node;
 use crate::RuleTask;
-use crate::archive::{ArchiveError, ArchiverHandle, MaintenanceError};
+use crate::archiver::{ArchiveError, ArchiverHandle, MaintenanceError};
 
 impl Node {
     /// The state of the disk and the lake.
@@ -162,7 +162,7 @@ impl Node {
     /// A tenant's unfinished deletions as this node knows them, oldest first.
     #[must_use]
     pub fn deletions(&self, tenant: &TenantId) -> Vec<MaintenanceJob> {
-        let mut jobs = crate::jobs::all(&self.cluster());
+        let mut jobs = crate::control::jobs::all(&self.cluster());
         jobs.retain(|job| job.tenant == tenant.as_str());
         jobs
     }

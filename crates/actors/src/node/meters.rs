@@ -11,7 +11,7 @@ use watershed_schema::proto::PeerUsage;
 use watershed_usage::{Day, Meter, MeterId, Readings, Tally};
 
 use super::Node;
-use crate::peers::Method;
+use crate::shard::peers::Method;
 
 const DEADLINE: Duration = Duration::from_secs(2);
 

@@ -2,6 +2,17 @@
 //!
 //! Ingestion, queries, subscribers and the committer use only this, so a node needs no replica to serve.
 
+mod append;
+mod coverage;
+mod erasure;
+mod expiry;
+mod mirror;
+mod stale;
+pub(crate) mod wire;
+
+pub(crate) use erasure::ERASURE_LEASE;
+pub use stale::StaleReplica;
+
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,16 +29,15 @@ use watershed_schema::proto::{
 };
 use watershed_schema::{EntryKind, NodeId, Positions, Seq, ShardId, proto};
 
-use super::append::KnownFences;
-use super::coverage::LakeChange;
-use super::erasure::Lease;
-use super::mirror::Mirror;
-use super::wire;
+use self::append::KnownFences;
+use self::coverage::LakeChange;
+use self::erasure::Lease;
+use self::mirror::Mirror;
 use crate::Method;
-use crate::replica::dedupe::Dedupe;
-use crate::replica::machine::ACCEPTED;
-use crate::replica::{Page, READ_DEADLINE, ReadError, Replica, StagedFiles};
-use crate::route::{RequestError, Route, propose};
+use crate::shard::replica::dedupe::Dedupe;
+use crate::shard::replica::machine::ACCEPTED;
+use crate::shard::replica::{Page, READ_DEADLINE, ReadError, Replica, StagedFiles};
+use crate::shard::route::{RequestError, Route, propose};
 
 /// Longest wait of a poll for new events.
 const TAIL_WAIT: Duration = Duration::from_secs(2);
@@ -39,9 +49,9 @@ pub struct ShardHandle {
     /// Shared: every stream has a handle for each of its shards.
     route: Arc<Route>,
     mirror: Arc<Mirror>,
-    pub(super) lease: Arc<Lease>,
-    pub(super) fences: Arc<KnownFences>,
-    pub(super) lake_change: Arc<Mutex<LakeChange>>,
+    lease: Arc<Lease>,
+    fences: Arc<KnownFences>,
+    lake_change: Arc<Mutex<LakeChange>>,
 }
 
 impl std::fmt::Debug for ShardHandle {
@@ -282,7 +292,7 @@ impl ShardHandle {
     }
 
     /// Repeats a read until the leader answers it.
-    pub(super) async fn of_leader<T, F>(
+    async fn of_leader<T, F>(
         &self,
         attempt: impl FnMut(NodeId, Duration) -> F,
     ) -> Result<T, ReadError>
@@ -297,12 +307,12 @@ impl ShardHandle {
             .await
     }
 
-    pub(super) fn at_home(&self) -> Result<Replica, ReadError> {
+    fn at_home(&self) -> Result<Replica, ReadError> {
         self.replica()
             .ok_or_else(|| ReadError::NoLeader("the replica was closed".to_owned()))
     }
 
-    pub(super) async fn call(
+    async fn call(
         &self,
         to: NodeId,
         method: Method,
@@ -363,7 +373,7 @@ impl ShardHandle {
     }
 }
 
-pub(super) fn of_read(error: RequestError) -> ReadError {
+fn of_read(error: RequestError) -> ReadError {
     match error {
         RequestError::Refused(refusal) if refusal.reason() == Reason::Trimmed => {
             ReadError::Trimmed {

@@ -20,8 +20,8 @@ use watershed_supervision::essential;
 use super::Cursor;
 use super::filter::Filter;
 use super::index::Index;
-use crate::replica::{Page, ReadError};
-use crate::shards::Shards;
+use crate::control::shards::Shards;
+use crate::shard::replica::{Page, ReadError};
 use watch::Watch;
 
 /// A stream is woken after so many events of a shard that it did not want, to tell its client a newer token: as many are
@@ -125,7 +125,7 @@ impl Hub {
     }
 
     pub(crate) async fn stop(&self) {
-        crate::supervisor::join(&self.actor).await;
+        crate::common::supervisor::join(&self.actor).await;
     }
 }
 

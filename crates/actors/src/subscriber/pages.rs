@@ -20,8 +20,8 @@ use watershed_memory::{MemoryBudget, Purpose, Reservation};
 use watershed_schema::{EventBatch, Seq, ShardId, TenantId};
 use watershed_supervision::essential;
 
-use crate::replica::{Page, ReadError};
 use crate::shard::ShardHandle;
+use crate::shard::replica::{Page, ReadError};
 
 /// The size that pages are cut to, and the size up to which a batch stays whole.
 const PAGE_BYTES: usize = 192 << 10;

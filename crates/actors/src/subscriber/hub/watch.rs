@@ -8,8 +8,8 @@ use watershed_hot::ScanRequest;
 use watershed_schema::{Positions, Seq};
 
 use super::{HubMessage, called};
-use crate::replica::{Page, ReadError};
 use crate::shard::ShardHandle;
+use crate::shard::replica::{Page, ReadError};
 
 /// The time after which a shard is looked up again, because its replica may have moved.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);

@@ -1,0 +1,130 @@
+//! Creates the files of a single node from a given state: for a restore, and in place of a lost shard file.
+
+use std::path::{Path, PathBuf};
+use std::sync::mpsc;
+
+use bytes::Bytes;
+use prost::Message as _;
+use watershed_cluster::Seed;
+pub use watershed_cluster::check_minimum;
+use watershed_hot::{Base, Done, HotError, Options, Store};
+use watershed_schema::proto::{
+    ControlState, DeadLetter, LogAppend, RecentIds, SealedBatch, ShardSnapshot, Staged,
+};
+use watershed_schema::{EntryKind, LogRecord, Lsn, NodeId, Seq, ShardId};
+
+use crate::shard::raft_store::SAVED_IDS;
+
+/// The instruction for a shard file that cannot be read.
+pub const DAMAGED_SHARD_ADVICE: &str = "if the file is damaged, move it away and start again: a cluster copies the shard from \
+     another replica, a single node continues after the lake's last event and loses the shard's unarchived events";
+
+/// The file of a shard's replica in the `shards` folder.
+#[must_use]
+pub fn shard_file(folder: &Path, shard: ShardId) -> PathBuf {
+    folder.join(format!("shard-{shard}.db"))
+}
+
+/// The file of the control group's replica in the `shards` folder.
+#[must_use]
+pub fn control_file(folder: &Path) -> PathBuf {
+    folder.join("control.db")
+}
+
+/// A new log whose only voter is one node. All methods block until the data is durable.
+pub struct SeededLog {
+    store: Store,
+    last: Lsn,
+}
+
+impl SeededLog {
+    /// Creates the control group's log.
+    ///
+    /// # Errors
+    /// When the file cannot be written.
+    pub fn control(file: &Path, node: NodeId, state: &ControlState) -> Result<Self, HotError> {
+        Self::create(
+            file,
+            Seed::new(node, Seq::FIRST, state.encode_to_vec().into()),
+        )
+    }
+
+    /// Creates a shard's log that continues at `next_seq`. The lake's watermark is `archived`; if it
+    /// is lower, the first commit moves it up to `next_seq`. Events before `expired` are in no tier.
+    ///
+    /// # Errors
+    /// When the file cannot be written.
+    pub fn shard(
+        file: &Path,
+        node: NodeId,
+        archived: Seq,
+        expired: Seq,
+        next_seq: Seq,
+        dead_letters: Vec<DeadLetter>,
+        ids: Option<RecentIds>,
+    ) -> Result<Self, HotError> {
+        let gap = (archived < next_seq).then(|| Staged {
+            from_seq_inclusive: archived.0,
+            to_seq_exclusive: next_seq.0,
+            ..Staged::default()
+        });
+        let state = ShardSnapshot {
+            tail_seq: next_seq.0,
+            archived_seq: archived.0,
+            staged_seq: next_seq.0,
+            staged: gap.into_iter().collect(),
+            dead_letters,
+            ids,
+            erased: None,
+            lake_change: None,
+            horizon: None,
+            expired_seq: expired.0,
+        };
+        Self::create(
+            file,
+            Seed::new(node, next_seq, state.encode_to_vec().into()),
+        )
+    }
+
+    fn create(file: &Path, seed: Seed) -> Result<Self, HotError> {
+        let store = Store::open(file, Options::default())?;
+        let base = Base {
+            lsn: seed.base.lsn,
+            next_seq: seed.base.next_seq,
+        };
+        durable(|done| store.install(base, seed.values, done))?;
+        Ok(Self {
+            store,
+            last: base.lsn,
+        })
+    }
+
+    /// Appends events to a shard's log.
+    ///
+    /// # Errors
+    /// When the file cannot be written.
+    pub fn append(&mut self, batches: Vec<SealedBatch>) -> Result<(), HotError> {
+        self.last = Lsn(self.last.0 + 1);
+        let record = LogRecord {
+            lsn: self.last,
+            term: Seed::TERM,
+            kind: EntryKind::Append,
+            payload: LogAppend { batches }.encode_to_vec().into(),
+        };
+        durable(|done| self.store.append(vec![record], done))
+    }
+
+    /// Stores id hashes as backups of earlier releases have them: 16 bytes each, little endian.
+    ///
+    /// # Errors
+    /// When the file cannot be written.
+    pub fn remember_ids(&self, ids: Bytes) -> Result<(), HotError> {
+        durable(|done| self.store.put_meta(SAVED_IDS, ids, done))
+    }
+}
+
+fn durable(write: impl FnOnce(Done)) -> Result<(), HotError> {
+    let (sender, receiver) = mpsc::sync_channel(1);
+    write(Box::new(move |result| drop(sender.send(result))));
+    receiver.recv().map_err(|_gone| HotError::Closed)?
+}
