@@ -5,7 +5,6 @@
 //! shard's leader stages, or the committer does so for it ([`flush`]).
 //! The control group's leader is the only committer, and its term is the epoch.
 
-mod alert_states;
 mod check;
 mod commit;
 mod committer;
@@ -40,7 +39,7 @@ use watershed_supervision::restarted;
 use crate::control::ControlHandle;
 use crate::control::operator::Operator;
 use crate::control::shards::Shards;
-use crate::{Settings, StartError};
+use crate::{DeletionStep, Settings, StartError};
 
 pub use committer::MaintenanceError;
 pub use error::ArchiveError;
@@ -377,6 +376,7 @@ pub(crate) struct ArchiverHandle {
     control: ControlHandle,
     lake: Arc<Lake>,
     pub(crate) merger: Merger,
+    deletion_step: Option<Arc<dyn DeletionStep>>,
 }
 
 impl ArchiverHandle {
@@ -456,32 +456,9 @@ impl ArchiverHandle {
             shards,
             control,
             merger: Merger::new(Arc::clone(&lake), &settings.maintenance),
+            deletion_step: settings.maintenance.deletion_step.clone(),
             lake,
         })
-    }
-
-    async fn replay_here(&self, names: Vec<String>) -> Result<Vec<Replayed>, MaintenanceError> {
-        self.called(|reply| ArchiverMessage::Replay(names, reply))
-            .await?
-            .map_err(|error| MaintenanceError::Failed(error.to_string()))
-    }
-
-    async fn purge_here(&self, names: Vec<String>) -> Result<Vec<Purged>, MaintenanceError> {
-        self.called(|reply| ArchiverMessage::Purge(names, reply))
-            .await?
-            .map_err(|error| MaintenanceError::Failed(error.to_string()))
-    }
-
-    async fn called<T: Send + 'static>(
-        &self,
-        message: impl FnOnce(RpcReplyPort<T>) -> ArchiverMessage,
-    ) -> Result<T, MaintenanceError> {
-        match self.actor.call(message, None).await {
-            Ok(CallResult::Success(done)) => Ok(done),
-            Ok(CallResult::Timeout | CallResult::SenderError) | Err(_) => {
-                Err(MaintenanceError::Failed(STOPPING.to_owned()))
-            }
-        }
     }
 
     pub(crate) async fn flush(&self) -> bool {

@@ -1,4 +1,4 @@
-//! The parts that all actors use: settings, limits on bytes and disk space, the clock, and supervision.
+//! The parts that all actors use: limits on bytes and disk space, the clock, and supervision.
 
 pub(crate) mod background;
 pub(crate) mod backlog;
@@ -7,7 +7,6 @@ pub(crate) mod clock;
 pub(crate) mod error;
 pub mod priority;
 pub(crate) mod rates;
-pub(crate) mod settings;
 pub(crate) mod storage;
 pub(crate) mod supervisor;
 pub(crate) mod tick;

@@ -3,7 +3,7 @@
 //! Each actor has a folder. `control` has the state of the cluster and what acts on it, `node` starts
 //! and stops everything, and `common` has what all of them use.
 //!
-//! Must not know gRPC, SQL or any source format.
+//! Must not know gRPC, SQL, any source format, alerts or policies. The last two reach it through `hooks`.
 //!
 //! Invariants: an append is acknowledged in one place, after its entry is committed and applied; every
 //! byte in flight holds a permit.
@@ -11,8 +11,10 @@
 mod archiver;
 mod common;
 mod control;
+mod hooks;
 mod ingest;
 mod node;
+mod settings;
 mod shard;
 mod subscriber;
 
@@ -22,19 +24,20 @@ pub use common::budget::{Budget, Busy, Permit};
 pub use common::clock::now_us;
 pub use common::error::{GatewayError, OperatorError, StartError};
 pub use common::priority;
-pub use common::settings::{Maintenance, Settings, Threshold};
 pub use common::storage::{DiskSpace, HotLimits, Storage, StorageSettings};
+pub use control::controller::Threshold;
 pub use control::health::{GroupHealth, Health, ReplicaHealth};
 pub use control::key_log::KeyLog;
 pub use control::objects::{ObjectError, ObjectKey, ObjectLog};
 pub use control::operator::{Operator, Reports};
 pub use control::table_log::{TableLog, TableLogError, TablePointers};
+pub use hooks::{DeletionStep, HookError, RetentionRule};
 pub use ingest::{IngestError, Ingested, Sender};
 pub use node::gateway::Gateway;
 pub use node::{Membership, Node};
+pub use settings::{Maintenance, Settings};
 pub use shard::peers::{Alone, Method, PeerRequest, Peers};
 pub use shard::replica::{AppendError, Appended, Erased, Page, ReadError, Replica};
-pub use shard::rule_tasks::RuleTask;
 pub use shard::{ShardHandle, StaleReplica};
 pub use shard::{recovery, seed};
 pub use subscriber::{Course, Cursor, Filter, FilterError, OnLag, Pages, Step, Subscriber};

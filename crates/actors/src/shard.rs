@@ -8,7 +8,6 @@ pub(crate) mod raft_store;
 pub mod recovery;
 pub(crate) mod replica;
 pub(crate) mod route;
-pub(crate) mod rule_tasks;
 pub mod seed;
 
 pub(crate) use handle::{ERASURE_LEASE, wire};

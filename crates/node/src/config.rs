@@ -418,7 +418,7 @@ impl Config {
         }
         self.oidc.sign_in()?;
         self.sourcemaps.limits()?;
-        self.lake.maintenance()?;
+        self.lake.maintenance(Default::default())?;
         Ok(self)
     }
 

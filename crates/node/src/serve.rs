@@ -21,7 +21,7 @@ use watershed_lake::Lake;
 use watershed_memory::MemoryBudget;
 use watershed_protocols::{HttpSettings, Port, grpc_router, http_router, postgres, set_health};
 use watershed_query::{Engine, Limits, SpillSettings};
-use watershed_service::{ClusterShards, IntakeLimits, Parts, Service};
+use watershed_service::{AlertStates, ClusterShards, IntakeLimits, Parts, Service};
 use watershed_storage::{DataFolder, identity, open_lake, prepare_in_cluster, recorded};
 use watershed_streams::Streams;
 use watershed_supervision::{essential, failure, restarted};
@@ -96,11 +96,12 @@ async fn run(
     let server = Server::bind(&config, &memory).await?;
     let presence = Presence::default();
     let gauges = Arc::new(Gauges::new(&config, presence.clone()));
+    let alert_states = AlertStates::default();
     let opening = async {
         presence.enter("opening the lake");
         let lake = open_lake(&storage, &folder).await.context("lake")?;
         lost_keys::before_start(&storage, &access, lake.as_deref()).await?;
-        let node = start(&config, &folder, lake.clone(), &presence).await?;
+        let node = start(&config, &folder, lake.clone(), &presence, &alert_states).await?;
         prepare_in_cluster(&storage, lake.as_deref())
             .await
             .context("lake")?;
@@ -123,6 +124,7 @@ async fn run(
     let parts = Parts {
         auth: auth.clone(),
         node: node.clone(),
+        alert_states,
         lake: lake.clone(),
         is_lake_new: folder.is_lake_new(),
         engine: engine.clone(),
@@ -316,6 +318,7 @@ async fn start(
     folder: &DataFolder,
     lake: Option<Arc<Lake>>,
     presence: &Presence,
+    alert_states: &AlertStates,
 ) -> anyhow::Result<Node> {
     let storage = config.storage()?;
     let adoption = Adoption::read(&storage, config.is_shards_set, lake.as_deref()).await?;
@@ -335,7 +338,7 @@ async fn start(
         archive_rows: config.archive_rows,
         archive_bytes: config.archive_bytes.0,
         archive_attempts: config.archive_attempts,
-        maintenance: config.maintenance()?,
+        maintenance: config.lake_with_audit().maintenance(alert_states.clone())?,
     };
     let tables = folder.tables.clone();
     let membership = cluster::membership(config, settings.shards, tables, presence).await?;

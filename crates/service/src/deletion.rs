@@ -1,5 +1,6 @@
 //! The deletion of a tenant's rows.
 
+mod alert_states;
 mod jobs;
 mod matching;
 mod preview;
@@ -17,6 +18,7 @@ use watershed_schema::proto;
 use crate::Service;
 use crate::failure::Failures;
 use crate::sql::Statement;
+pub use alert_states::AlertStates;
 use jobs::Jobs;
 
 /// The queries of a deletion read the tenant's whole history.

@@ -54,10 +54,11 @@ use watershed_streams::Streams;
 
 pub use analytics::{Question, Reply};
 pub use dashboards::DashboardEntry;
-pub use deletion::RowsToDelete;
+pub use deletion::{AlertStates, RowsToDelete};
 pub use hot_tier::ClusterShards;
 pub use intake::{Format, IntakeLimits, Receipt};
 pub use panels::{PanelResult, PanelsRequest};
+pub use policies::PolicyRetention;
 pub use scope::to_json_within_limits;
 pub use settings::{Settings, SourceMapLimits, Visitors};
 pub use sql::{Pieces, Prepared, Rows, Statement};
@@ -92,6 +93,8 @@ pub use watershed_traces::tree::TraceTree;
 pub struct Parts {
     pub auth: Auth,
     pub node: Node,
+    /// A clone of the step with which `node` was started.
+    pub alert_states: AlertStates,
     pub lake: Option<Arc<Lake>>,
     /// Whether the data folder had not used the lake before this start.
     pub is_lake_new: bool,

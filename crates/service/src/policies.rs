@@ -1,6 +1,7 @@
 //! The administration of policies (`docs/policies.md`). `enforcement` applies them to arriving events.
 
 mod preview;
+mod retention;
 mod rules;
 
 use watershed_access::{Access, Caller, Refusal};
@@ -19,6 +20,7 @@ use crate::Service;
 use crate::alerts::now_ms;
 use crate::enforcement::{compile, defaults_of, parse};
 use crate::objects::{mistake, refusal, to_json};
+pub use retention::PolicyRetention;
 
 /// The terms in the searches of one document. Each is evaluated for every arriving event.
 const TERMS_MAX: usize = 200;

@@ -8,6 +8,7 @@ mod group;
 mod jobs;
 mod others;
 mod output;
+pub(crate) mod tasks;
 mod tenant;
 
 use std::collections::BTreeMap;

@@ -83,6 +83,7 @@ async fn start(dir: &std::path::Path) -> Service {
             usage_folder: dir.join("usage"),
             usage_interval: burst,
             are_rules_paused: false,
+            alert_states: AlertStates::default(),
             lake: None,
             is_lake_new: false,
             node,

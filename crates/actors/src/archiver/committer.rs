@@ -13,6 +13,8 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, join_all};
 use prost::Message as _;
+use ractor::RpcReplyPort;
+use ractor::rpc::CallResult;
 use watershed_schema::proto::peer_refusal::Reason;
 use watershed_schema::proto::{
     MaintenanceJob, PeerAnswer, PeerDeleteFilter, PeerMaintenance, PurgeDeadLettersRequest, Purged,
@@ -21,9 +23,9 @@ use watershed_schema::proto::{
 use watershed_schema::{NodeId, Seq, ShardId};
 
 use super::maintenance::{Kind, Wanted};
-use super::{ArchiverHandle, alert_states};
-use crate::Method;
+use super::{ArchiverHandle, ArchiverMessage, STOPPING};
 use crate::shard::route::RequestError;
+use crate::{Method, ObjectLog};
 
 /// A round of maintenance has its own deadline; there may be many.
 const MAINTENANCE_DEADLINE: Duration = Duration::from_secs(24 * 3_600);
@@ -285,10 +287,37 @@ impl ArchiverHandle {
         Ok(steps)
     }
 
-    /// Stops the rules if necessary, and archives everything.
+    async fn replay_here(&self, names: Vec<String>) -> Result<Vec<Replayed>, MaintenanceError> {
+        self.called(|reply| ArchiverMessage::Replay(names, reply))
+            .await?
+            .map_err(|error| MaintenanceError::Failed(error.to_string()))
+    }
+
+    async fn purge_here(&self, names: Vec<String>) -> Result<Vec<Purged>, MaintenanceError> {
+        self.called(|reply| ArchiverMessage::Purge(names, reply))
+            .await?
+            .map_err(|error| MaintenanceError::Failed(error.to_string()))
+    }
+
+    async fn called<T: Send + 'static>(
+        &self,
+        message: impl FnOnce(RpcReplyPort<T>) -> ArchiverMessage,
+    ) -> Result<T, MaintenanceError> {
+        match self.actor.call(message, None).await {
+            Ok(CallResult::Success(done)) => Ok(done),
+            Ok(CallResult::Timeout | CallResult::SenderError) | Err(_) => {
+                Err(MaintenanceError::Failed(STOPPING.to_owned()))
+            }
+        }
+    }
+
+    /// Stops what would copy the rows, and archives everything.
     async fn prepared(&self, delete_filter: PeerDeleteFilter) -> Result<Wanted, MaintenanceError> {
-        let held = alert_states::hold(&self.control, &delete_filter).await;
-        held.map_err(|error| MaintenanceError::Failed(format!("{error}: nothing is deleted")))?;
+        if let Some(step) = &self.deletion_step {
+            let objects = ObjectLog::new(self.control.clone());
+            let held = step.hold(&objects, &delete_filter).await;
+            held.map_err(|error| MaintenanceError::Failed(format!("{error}: nothing is deleted")))?;
+        }
         let (wanted, mut attempts) = (self.tails().await?, 1);
         loop {
             let refused = self.stage_elsewhere().await;
@@ -296,7 +325,7 @@ impl ArchiverHandle {
                 let failing = self.control.route().local.backlog().failing();
                 return Err(MaintenanceError::Failed(format!(
                     "committed events could not be archived first, so nothing is deleted: {}",
-                    failing.map_or_else(|| super::STOPPING.to_owned(), |failing| failing.reason)
+                    failing.map_or_else(|| STOPPING.to_owned(), |failing| failing.reason)
                 )));
             }
             match self.all_archived(&wanted, &refused).await {

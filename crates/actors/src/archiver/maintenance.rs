@@ -7,7 +7,6 @@
 mod deletion;
 mod erasure;
 mod job;
-mod retention;
 mod scheduler;
 mod work;
 

@@ -12,11 +12,11 @@ use watershed_schema::NodeId;
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{AssignShard, NodeState, ReplicaStatus};
 
+use crate::OperatorError;
 use crate::common::tick::Tick;
 use crate::control::ControlHandle;
 use crate::control::operator::{Operator, Reports};
 use crate::control::status::{of_control, seen};
-use crate::{OperatorError, Threshold};
 
 /// The steps between two checks of which nodes are reachable.
 const STEPS_MAX: usize = 8;
@@ -24,6 +24,15 @@ const STEPS_MAX: usize = 8;
 const GIVEN_UP: Duration = Duration::from_secs(300);
 /// The time between two reports while nothing is to be done, and the members are the same.
 const REST: Duration = Duration::from_secs(2);
+
+/// The setting `high_volume_threshold`. The default spreads no tenant.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Threshold {
+    /// The rate for which a tenant gets one shard; 0 for no limit.
+    pub events_per_minute: u64,
+    /// Whether the operator chose it. Otherwise it does not apply to clusters of earlier releases.
+    pub is_set: bool,
+}
 
 pub(crate) struct Controller {
     control: ControlHandle,

@@ -7,7 +7,6 @@ use watershed_schema::proto::{
 use watershed_schema::{Row, Seq, ShardId, TenantId};
 
 use super::Node;
-use crate::RuleTask;
 use crate::archiver::{ArchiveError, ArchiverHandle, MaintenanceError};
 
 impl Node {
@@ -150,13 +149,6 @@ impl Node {
         id: &str,
     ) -> Result<Vec<UpkeepStep>, MaintenanceError> {
         self.archiver()?.cancel(tenant.as_str(), id).await
-    }
-
-    /// Registers the task of a group of alert rules, before it reads its state.
-    #[must_use]
-    pub fn start_rule_task(&self, tenant: &TenantId, group: &str) -> RuleTask {
-        let local = &self.inner.control.route().local;
-        local.rule_tasks().start(tenant, group)
     }
 
     /// A tenant's unfinished deletions as this node knows them, oldest first.

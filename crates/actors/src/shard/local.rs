@@ -10,7 +10,6 @@ use watershed_usage::{Meter, MeterId};
 
 use crate::common::rates::Rates;
 use crate::shard::replica::Replica;
-use crate::shard::rule_tasks::RuleTasks;
 use crate::{Backlog, Budget};
 
 /// The open replicas and the budgets that they share. Cheap to clone.
@@ -24,7 +23,6 @@ struct Inner {
     rates: Rates,
     meter: Meter,
     open: RwLock<Open>,
-    rule_tasks: RuleTasks,
 }
 
 #[derive(Default)]
@@ -43,7 +41,6 @@ impl Local {
             rates: Rates::new(),
             meter: Meter::new(MeterId::drawn(uuid::Uuid::now_v7().as_u64_pair().1)),
             open: RwLock::default(),
-            rule_tasks: RuleTasks::default(),
         }))
     }
 
@@ -65,10 +62,6 @@ impl Local {
 
     pub(crate) fn meter(&self) -> &Meter {
         &self.0.meter
-    }
-
-    pub(crate) fn rule_tasks(&self) -> &RuleTasks {
-        &self.0.rule_tasks
     }
 
     pub(crate) fn begin_stop(&self) {

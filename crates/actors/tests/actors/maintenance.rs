@@ -2,12 +2,18 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use async_trait::async_trait;
 use tokio::time::timeout;
-use watershed_actors::{Maintenance, Membership, Node, Settings};
+use watershed_actors::{
+    DeletionStep, HookError, Maintenance, Membership, Node, ObjectLog, RetentionRule, Settings,
+};
 use watershed_catalog::SqliteCatalog;
-use watershed_lake::{FileFilter, Lake, SnapshotRetention, storage, updates_by};
+use watershed_cluster::ControlView;
+use watershed_lake::{DeleteFilter, FileFilter, Lake, SnapshotRetention, storage, updates_by};
+use watershed_schema::proto::PeerDeleteFilter;
 use watershed_schema::{BatchBuilder, Column, EventBatch, TenantId};
 use watershed_test_support::until;
 
@@ -134,7 +140,7 @@ async fn compaction_and_archiving_take_turns() {
     assert!(steps.iter().all(|step| step.failed.is_empty()), "{steps:?}");
     assert_eq!(files_and_rows(&lake).await, (1, 6 * ROWS));
     let gone = node
-        .delete(watershed_schema::proto::PeerDeleteFilter {
+        .delete(PeerDeleteFilter {
             tenant: TenantId::default().as_str().to_owned(),
             ..Default::default()
         })
@@ -148,13 +154,98 @@ async fn compaction_and_archiving_take_turns() {
     node.stop().await;
 }
 
+/// A step that fails if it is broken, and otherwise records that it has erased.
+#[derive(Debug, Default)]
+struct Step {
+    is_broken: bool,
+    has_erased: AtomicBool,
+}
+
+#[async_trait]
+impl DeletionStep for Step {
+    async fn hold(&self, _: &ObjectLog, _: &PeerDeleteFilter) -> Result<(), HookError> {
+        Ok(())
+    }
+
+    async fn release(&self, _: &ObjectLog, _: &PeerDeleteFilter) -> Result<(), HookError> {
+        Err("nothing was cancelled".into())
+    }
+
+    async fn erase(&self, _: &ObjectLog, _: &PeerDeleteFilter) -> Result<(), HookError> {
+        if self.is_broken {
+            return Err("the step is broken".into());
+        }
+        self.has_erased.store(true, Ordering::SeqCst);
+        Ok(())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn deletion_that_resumes_at_a_start_ends_only_after_its_step() {
+    let (dir, tenant) = (tempfile::tempdir().expect("a folder"), TenantId::default());
+    let start_with = async |step: Arc<Step>| {
+        let maintenance = Maintenance {
+            deletion_step: Some(step),
+            ..Maintenance::default()
+        };
+        start(dir.path(), lake(dir.path()).await, maintenance).await
+    };
+    let broken = Step {
+        is_broken: true,
+        ..Step::default()
+    };
+    let node = start_with(Arc::new(broken)).await;
+    archived(&node, 0).await;
+    let rows = PeerDeleteFilter {
+        tenant: tenant.as_str().to_owned(),
+        ..Default::default()
+    };
+    let steps = node.delete(rows).await.expect("is the committer");
+    assert!(
+        steps
+            .iter()
+            .any(|step| step.failed.contains("the step is broken")),
+        "{steps:?}"
+    );
+    assert_eq!(node.deletions(&tenant).len(), 1);
+    node.stop().await;
+    drop(node);
+
+    let step = Arc::new(Step::default());
+    let node = start_with(Arc::clone(&step)).await;
+    until("the deletion ends", async || {
+        node.deletions(&tenant).is_empty()
+    })
+    .await;
+    assert!(step.has_erased.load(Ordering::SeqCst));
+    node.stop().await;
+}
+
+#[derive(Debug)]
+struct OneHour;
+
+impl RetentionRule for OneHour {
+    fn too_old(
+        &self,
+        _: &ControlView,
+        now_us: i64,
+        _: bool,
+    ) -> Result<Option<DeleteFilter>, HookError> {
+        Ok(Some(DeleteFilter::Older {
+            than_us: Some(now_us - 3_600_000_000),
+            of_tenants: Default::default(),
+            of_types: Default::default(),
+        }))
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_too_old_goes_by_itself_and_snapshots_after_it() {
     let dir = tempfile::tempdir().expect("a folder");
     let lake = lake(dir.path()).await;
     let second = Some(Duration::from_secs(1));
     let maintenance = Maintenance {
-        retention: watershed_policy::Settings::of_retention(Some(Duration::from_secs(3_600)), []),
+        retention: Some(Arc::new(OneHour)),
         retention_interval: second,
         snapshots: SnapshotRetention {
             age: Duration::ZERO,

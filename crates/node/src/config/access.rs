@@ -6,9 +6,8 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use tokio::sync::watch;
 use watershed_access::{AUDIT_TENANT, AdminKey, AuthSettings, Marker, Rate};
-use watershed_actors::Maintenance;
 
-use super::{Config, ConfigError, range};
+use super::{Config, ConfigError, LakeConfig, range};
 
 impl Config {
     /// The access settings, with the admin key loaded.
@@ -82,12 +81,12 @@ impl Config {
         }
     }
 
-    /// Lake maintenance, with the separate retention of audit events.
-    pub(crate) fn maintenance(&self) -> Result<Maintenance, ConfigError> {
+    /// The settings of the lake, with the retention of audit events.
+    pub(crate) fn lake_with_audit(&self) -> LakeConfig {
         let mut lake = self.lake.clone();
         lake.tenant_retention
             .entry(AUDIT_TENANT.to_owned())
             .or_insert(self.audit_retention);
-        lake.maintenance()
+        lake
     }
 }

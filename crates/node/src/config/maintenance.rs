@@ -1,12 +1,13 @@
 //! Maintenance settings from `[lake]`.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use watershed_actors::Maintenance;
 use watershed_lake::{CompactionLimits, OrphanRule, SnapshotRetention};
 use watershed_schema::TenantId;
-
+use watershed_service::{AlertStates, PolicyRetention};
 use watershed_storage::Catalog;
 
 use super::{ConfigError, DurationSetting, LakeConfig, SizeSetting, range};
@@ -26,7 +27,10 @@ const SNAPSHOTS_MAX: usize = 2_000;
 
 impl LakeConfig {
     /// The maintenance of these settings.
-    pub(crate) fn maintenance(&self) -> Result<Maintenance, ConfigError> {
+    pub(crate) fn maintenance(
+        &self,
+        alert_states: AlertStates,
+    ) -> Result<Maintenance, ConfigError> {
         if !(TARGET_MIN.0..=TARGET_MAX.0).contains(&self.compaction_target.0) {
             return range("lake.compaction_target", "must be 1MiB to 1GiB");
         }
@@ -53,13 +57,6 @@ impl LakeConfig {
         if self.snapshots_kept == 0 {
             return range("lake.snapshots_kept", "must be at least 1");
         }
-        let kept = |span: DurationSetting| Some(span.0).filter(|span| !span.is_zero());
-        let tenant_retention = self
-            .tenant_retention
-            .iter()
-            .map(|(name, span)| Ok((tenant(name)?, kept(*span))));
-        let tenant_retention: BTreeMap<String, Option<Duration>> =
-            tenant_retention.collect::<Result<_, ConfigError>>()?;
         let count = usize::try_from(self.snapshots_kept).unwrap_or(usize::MAX);
         let with_metadata = matches!(self.catalog()?, Catalog::Sqlite(_) | Catalog::Cluster(_));
         Ok(Maintenance {
@@ -77,13 +74,26 @@ impl LakeConfig {
                 dry_run: false,
             },
             orphan_interval: Some(self.orphan_interval.0).filter(|interval| !interval.is_zero()),
-            retention: watershed_policy::Settings::of_retention(
-                kept(self.retention),
-                tenant_retention,
-            ),
+            retention: Some(Arc::new(PolicyRetention(self.retentions()?))),
             retention_interval: Some(self.retention_interval.0),
+            deletion_step: Some(Arc::new(alert_states)),
             deadline: self.upkeep_deadline.0,
         })
+    }
+
+    /// The usual retention, and that of single tenants.
+    pub(crate) fn retentions(&self) -> Result<watershed_policy::Settings, ConfigError> {
+        let kept = |span: DurationSetting| Some(span.0).filter(|span| !span.is_zero());
+        let tenant_retention = self
+            .tenant_retention
+            .iter()
+            .map(|(name, span)| Ok((tenant(name)?, kept(*span))));
+        let tenant_retention: BTreeMap<String, Option<Duration>> =
+            tenant_retention.collect::<Result<_, ConfigError>>()?;
+        Ok(watershed_policy::Settings::of_retention(
+            kept(self.retention),
+            tenant_retention,
+        ))
     }
 
     fn snapshots_limit(&self) -> usize {
@@ -119,7 +129,7 @@ mod tests {
     fn maintenance(text: &str) -> Result<Maintenance, ConfigError> {
         toml::from_str::<LakeConfig>(text)
             .expect("is TOML")
-            .maintenance()
+            .maintenance(AlertStates::default())
     }
 
     #[test]
@@ -158,7 +168,8 @@ mod tests {
     #[test]
     fn tenants_keep_rows_as_long_as_they_want() {
         let kept = |text: &str, tenant: &str| {
-            let settings = maintenance(text).expect("fits").retention;
+            let lake = toml::from_str::<LakeConfig>(text).expect("is TOML");
+            let settings = lake.retentions().expect("fits");
             let layers = watershed_policy::Layers::new(tenant, None, None, &settings);
             layers.kept(watershed_schema::EventType::Log).to_string()
         };

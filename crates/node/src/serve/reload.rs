@@ -44,7 +44,9 @@ pub(super) fn settings(
     Ok(Settings {
         redactions: Redactions::new(&config.redaction).context("redaction")?,
         records: config.limits.records()?,
-        bounds: config.limits.bounds(started.maintenance()?.retention)?,
+        bounds: config
+            .limits
+            .bounds(started.lake_with_audit().retentions()?)?,
         visitors: config.visitors.load()?,
         notifier: alerts.notifier(own_url)?,
         source_maps: config.sourcemaps.limits()?,

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio_util::task::TaskTracker;
 use watershed_access::Refusal;
-use watershed_actors::{ObjectError, ObjectKey, RuleTask};
+use watershed_actors::{ObjectError, ObjectKey};
 use watershed_alerts::{
     Group, GroupState, Notification, Phase, Problem, Rule, RuleState, Silences,
 };
@@ -20,6 +20,7 @@ use watershed_panels::Labels;
 use watershed_schema::proto::Object;
 
 use super::jobs::Evaluated;
+use super::tasks::RuleTask;
 use super::tenant::Tenant;
 use super::{Signals, output};
 use crate::Service;
@@ -98,7 +99,7 @@ pub(super) async fn run(
     name: String,
     signals: Arc<Signals>,
 ) {
-    let task = service.parts.node.start_rule_task(&tenant.id, &name);
+    let task = service.parts.alert_states.tasks.start(&tenant.id, &name);
     let mut runner = Runner {
         evaluator: Arc::new(Evaluator::new(&service, tenant.id.clone(), &tenant.share)),
         rule_memory: tenant.share.hold(),

@@ -13,9 +13,8 @@ use watershed_schema::DeletedRows;
 use watershed_schema::proto::{PeerDeleteFilter, UpkeepStep};
 
 use super::job::Job;
-use super::retention::too_old;
 use super::work::{Failed, Next, Work};
-use crate::archiver::{ArchiverMessage, STOPPING, alert_states};
+use crate::archiver::{ArchiverMessage, STOPPING};
 use crate::now_us;
 
 /// Matching rows may keep arriving, so a job catches up with archiving only this often.
@@ -23,12 +22,16 @@ const CATCH_UPS_MAX: u32 = 3;
 
 impl Work {
     pub(super) async fn retain(&self, round: &Round<'_>, job: &mut Job) -> Result<Next, Failed> {
-        if self.maintenance.retention_interval.is_some() {
+        if let Some(rule) = &self.maintenance.retention
+            && self.maintenance.retention_interval.is_some()
+        {
             // A policy that lengthens a retention stops a run that is under way.
             let view = self.control.fresh().await.map_err(Failed::Control)?;
             let is_first = job.run.started_us.is_none();
             let now_us = *job.run.started_us.get_or_insert_with(now_us);
-            let filter = too_old(&view, &self.maintenance.retention, now_us, is_first)?;
+            let filter = rule
+                .too_old(&view, now_us, is_first)
+                .map_err(Failed::Hook)?;
             if filter != job.run.filter {
                 (job.run.filter, job.run.progress) = (filter, Progress::default());
             }
@@ -105,7 +108,11 @@ impl Work {
             .unwrap_or(Err(Failed::Deadline))?;
         drop(turn);
         watershed_supervision::fail_point!("deletion::after_erasure");
-        alert_states::erase(&self.objects, &rows).await?;
+        if let Some(step) = &self.maintenance.deletion_step {
+            step.erase(&self.objects, &rows)
+                .await
+                .map_err(Failed::Hook)?;
+        }
         if let Some(step) = (job.run.dead_letters.iter()).find(|step| !step.failed.is_empty()) {
             return Err(Failed::DeadLetters(step.failed.clone()));
         }
@@ -131,10 +138,13 @@ impl Work {
         let turn = self.shared.commits.lock().await;
         self.erase(rows).await?;
         drop(turn);
-        if job.record.rows_removed > 0 {
-            alert_states::erase(&self.objects, rows).await?;
-        } else {
-            alert_states::release(&self.objects, rows).await?;
+        if let Some(step) = &self.maintenance.deletion_step {
+            let ended = if job.record.rows_removed > 0 {
+                step.erase(&self.objects, rows)
+            } else {
+                step.release(&self.objects, rows)
+            };
+            ended.await.map_err(Failed::Hook)?;
         }
         job.record.undeleted = self.lake.remove_deletion(&job.record.id).await?;
         Ok(Next::Done)

@@ -9,12 +9,12 @@ use watershed_schema::{Epoch, ShardId};
 
 use super::Shared;
 use super::job::{Job, Kind};
-use crate::Maintenance;
 use crate::archiver::ArchiverMessage;
 use crate::control::ControlHandle;
-use crate::control::objects::{ObjectError, ObjectLog};
+use crate::control::objects::ObjectLog;
 use crate::control::shards::Shards;
 use crate::shard::replica::ReadError;
+use crate::{HookError, Maintenance};
 
 /// The undeletable files that a record names. The others are left to orphan removal.
 pub(super) const UNDELETED_MAX: usize = 64;
@@ -33,14 +33,12 @@ pub(super) enum Failed {
     Undeletable(String),
     #[error("{0}")]
     DeadLetters(String),
-    #[error("the states of alerts: {0}")]
-    Alerts(#[from] ObjectError),
+    #[error("{0}")]
+    Hook(HookError),
     #[error("the stored request is damaged: {0}")]
     Request(#[from] prost::DecodeError),
     #[error("reading the policies: {0}")]
     Control(watershed_cluster::GroupError),
-    #[error("a stored policy cannot be read: {0}")]
-    Policy(#[from] serde_json::Error),
     #[error("its last step took longer than lake.maintenance_deadline")]
     Deadline,
 }

@@ -9,6 +9,7 @@ use tokio::sync::watch;
 use uuid::Uuid;
 use watershed_schema::TenantId;
 
+#[derive(Debug)]
 struct Entry {
     tenant: TenantId,
     group: String,
@@ -17,16 +18,17 @@ struct Entry {
 }
 
 /// The running tasks. Cheap to clone.
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct RuleTasks(watch::Sender<BTreeMap<Uuid, Entry>>);
 
 /// The registration of a group's task. Deletions wait until it is dropped.
-pub struct RuleTask {
+pub(crate) struct RuleTask {
     tasks: RuleTasks,
     id: Uuid,
 }
 
 impl RuleTasks {
+    /// Registers the task of a group, before it reads its state.
     pub(crate) fn start(&self, tenant: &TenantId, group: &str) -> RuleTask {
         let entry = Entry {
             tenant: tenant.clone(),
@@ -49,7 +51,7 @@ impl RuleTasks {
 
 impl RuleTask {
     /// Records the version of the state that the task starts from.
-    pub fn has_read(&self, version: u64) {
+    pub(crate) fn has_read(&self, version: u64) {
         self.tasks.0.send_modify(|all| {
             all.entry(self.id).and_modify(|task| task.version = version);
         });
