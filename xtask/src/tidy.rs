@@ -36,7 +36,7 @@ const LAYERS: &[Layer] = &[
     layer("visitor", &[], &[]),
     layer("grouping", &[], &[]),
     layer("traces", &["schema"], &[]),
-    layer("pgtypes", &["work"], &[]),
+    layer("pgtypes", &["schema", "work"], &[]),
     layer("promql", &[], &["promql-parser"]),
     layer("panels", &["schema", "promql"], &[]),
     layer("alerts", &["schema", "panels", "promql"], &[]),
@@ -93,15 +93,15 @@ const LAYERS: &[Layer] = &[
     layer(
         "query",
         &[
-            "schema", "memory", "lake", "catalog", "visitor", "grouping", "sources", "traces",
-            "promql", "series", "pgtypes", "work",
+            "schema", "memory", "lake", "catalog", "visitor", "grouping", "traces", "promql",
+            "series", "pgtypes", "work",
         ],
         &["datafusion", "object_store", "parquet", "tonic"],
     ),
     layer(
         "reports",
         &[
-            "schema", "memory", "query", "grouping", "sources", "traces", "panels", "alerts",
+            "schema", "memory", "query", "grouping", "traces", "panels", "alerts",
         ],
         &["datafusion"],
     ),
@@ -127,7 +127,7 @@ const LAYERS: &[Layer] = &[
     layer("client", &["schema"], &["tonic"]),
     layer(
         "pump",
-        &[],
+        &["schema"],
         &["postgres-protocol", "rustls", "tokio-rustls", "aws-lc-rs"],
     ),
     layer(

@@ -19,12 +19,11 @@ use watershed_lake::{
     CommitRequest, CompactionLimits, Lake, Partitioning, Rows, SnapshotRetention, StagedRange,
     integrity::archived_below,
 };
-use watershed_schema::{BatchBuilder, Column, Epoch, EventBatch, Seq, TenantId};
+use watershed_schema::{BatchBuilder, Column, DAY_US, Epoch, EventBatch, Seq, TenantId};
 use watershed_test_support::commit_port::Port;
 use watershed_test_support::servers::s3_at;
 
 const HOUR_US: i64 = 3_600_000_000;
-const DAY_US: i64 = 24 * HOUR_US;
 const EPOCH: Epoch = Epoch(1);
 const ROWS_OF_EACH_TYPE: i64 = 10;
 const FLUSHES_PER_COMPACTION: i64 = 5;

@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use clap::Args;
 use serde_json::{Value, json};
 use watershed_client::{Client, CohortResponse, FunnelResponse, TrackResponse};
-use watershed_schema::{BatchBuilder, Column, EventBatch, TenantId};
+use watershed_schema::{BatchBuilder, Column, DAY_US, EventBatch, TenantId};
 
 use super::{Subject, lake, percentile};
 use crate::procfs;
@@ -39,7 +39,6 @@ const BATCH: u64 = 5_000;
 pub(super) const DAYS: u64 = 10;
 /// 2026-03-01 00:00, microseconds.
 const BEGIN_US: u64 = 1_772_323_200_000_000;
-const DAY_US: u64 = 86_400_000_000;
 const PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) async fn run(subject: &Subject, flags: &Flags) -> anyhow::Result<Value> {
@@ -152,7 +151,10 @@ fn mixed(number: u64) -> u64 {
 fn batch(from: u64, to: u64, events: u64, actors: u64, days: u64) -> anyhow::Result<EventBatch> {
     let mut builder = BatchBuilder::new(TenantId::default(), 1 << 20);
     for n in from..to {
-        let (chance, at_us) = (mixed(n), BEGIN_US + n * (days * DAY_US / events.max(1)));
+        let (chance, at_us) = (
+            mixed(n),
+            BEGIN_US + n * (days * DAY_US.unsigned_abs() / events.max(1)),
+        );
         let name = NAMES[usize::try_from(mixed(chance) % 5).unwrap_or_default()];
         builder.row(None, |row| {
             row.str(Column::Id, &format!("{n:x}"));

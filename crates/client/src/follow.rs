@@ -9,6 +9,7 @@ use futures::{Stream, StreamExt as _};
 use serde::de::DeserializeOwned;
 use tonic::Status;
 use watershed_schema::EventType;
+use watershed_schema::sql::literal;
 
 use crate::sender::ErrorHandler;
 use crate::subscription::Update;
@@ -52,7 +53,6 @@ fn filter_of(topic: &str) -> Filter {
     let (event_type, name) = typed.map_or((None, topic), |(head, name)| (Some(head), name));
     let is_in_topic = |next: char| next.is_ascii_alphanumeric() || "_-.".contains(next);
     let is_pattern = matches!(name.rsplit('.').next(), Some("*" | "**" | ">" | ""));
-    let literal = |name: &str| format!("'{}'", name.replace('\'', "''"));
     let where_sql = match name.strip_suffix('*') {
         Some(prefix) if !is_pattern => format!(
             "(starts_with(event_name, {0}) OR starts_with(regexp_replace(event_name, '[^A-Za-z0-9_.-]', '_', 'g'), {0}))",

@@ -61,7 +61,6 @@ pub use objects::ObjectAdmin;
 pub use policies::Policies;
 pub use query::QueryStream;
 pub use refused::Refused;
-pub use search::Search;
 pub use serde_json::json;
 pub use source_maps::SourceMaps;
 pub use start::{NoStart, Start};
@@ -90,7 +89,7 @@ pub use watershed_schema::proto::{
     Largest, LargestResponse, PolicyChange, PolicyPreview, RetentionPreview, RetentionWait,
     RulePreview, StoredPolicy, UsageRequest, UsageResponse, UsageRow,
 };
-pub use watershed_schema::{self as schema, Column};
+pub use watershed_schema::{self as schema, Column, Search};
 pub use {arrow, bytes, futures, metrics, serde_json, tonic, tracing, tracing_subscriber};
 
 /// Generated gRPC clients and servers.

@@ -6,8 +6,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, TryStreamExt as _};
 use serde::{Deserialize, Deserializer};
+use watershed_schema::sql::literal;
 
-use crate::search::literal;
 use crate::{Client, Error, QueryStream, decode};
 
 /// A query, by default at the server's current time. Await it to run it.

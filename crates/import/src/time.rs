@@ -6,6 +6,7 @@ use std::str::FromStr;
 
 use chrono::format::{Item, Parsed, StrftimeItems};
 use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime};
+use watershed_schema::DAY_US;
 
 use crate::error::Error;
 
@@ -13,7 +14,6 @@ use crate::error::Error;
 pub type Zone = Box<dyn Fn(NaiveDateTime) -> Option<i64> + Send + Sync>;
 
 const SECOND_NS: i128 = 1_000_000_000;
-const DAY_US: i64 = 86_400_000_000;
 /// The days from the epoch of spreadsheets to 1970.
 const SPREADSHEET_DAYS: i64 = 25_569;
 

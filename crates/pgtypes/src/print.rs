@@ -5,8 +5,8 @@ use std::io::Write as _;
 use std::str::FromStr;
 
 use chrono::{Datelike as _, NaiveDate};
+use watershed_schema::DAY_US;
 
-pub const DAY_US: i64 = crate::time::DAY_US;
 /// Binary times count from the year 2000.
 pub const EPOCH_DAYS: i32 = 10_957;
 

@@ -15,10 +15,11 @@ use crate::Type;
 use crate::error::{Result, out_of_range};
 use crate::zone::Zone;
 
+pub(crate) use watershed_schema::DAY_US;
+
 pub(crate) const SECOND_US: i64 = 1_000_000;
 pub(crate) const MINUTE_US: i64 = 60 * SECOND_US;
 pub(crate) const HOUR_US: i64 = 60 * MINUTE_US;
-pub(crate) const DAY_US: i64 = 24 * HOUR_US;
 /// From PostgreSQL's first day to about the year 260 000.
 pub(crate) const DAYS: RangeInclusive<i64> = -2_440_588..=94_000_000;
 pub(crate) const MICROSECONDS: RangeInclusive<i64> = *DAYS.start() * DAY_US..=*DAYS.end() * DAY_US;

@@ -2,10 +2,9 @@
 
 use chrono::{DateTime, Datelike as _, NaiveDateTime, Offset as _, TimeZone as _};
 use chrono_tz::Tz;
+use watershed_schema::DAY_US;
 
 const SECOND_US: i64 = 1_000_000;
-/// No offset is larger, and no zone changes its clocks twice within this time.
-const DAY_US: i64 = 86_400 * SECOND_US;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub enum Zone {
@@ -88,6 +87,7 @@ impl Zone {
 
     /// A local time read with the offset of the day before, and with that of the day after.
     fn readings(self, local_us: i64) -> [i64; 2] {
+        // No offset is larger than a day, and no zone changes its clocks twice within one.
         [-DAY_US, DAY_US]
             .map(|day| local_us.saturating_sub(self.offset_us(local_us.saturating_add(day))))
     }

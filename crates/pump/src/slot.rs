@@ -1,5 +1,7 @@
 //! Finds or creates the replication slot, and starts its stream.
 
+use watershed_schema::sql::literal;
+
 use crate::connection::{Connection, TextRow};
 use crate::{PumpError, Settings};
 
@@ -92,7 +94,7 @@ pub(crate) fn start_command(settings: &Settings) -> String {
     }
     let options: Vec<_> = options
         .iter()
-        .map(|(name, value)| format!("\"{name}\" '{}'", value.replace('\'', "''")))
+        .map(|(name, value)| format!("\"{name}\" {}", literal(value)))
         .collect();
     format!(
         "START_REPLICATION SLOT \"{}\" LOGICAL 0/0 ({})",

@@ -157,7 +157,7 @@ pub fn search_field(name: &str) -> Result<String, QueryError> {
         (Some(path), _) => format!(
             "json_get(\"{}\", {})",
             field.column,
-            watershed_traces::literal(path)
+            watershed_schema::sql::literal(path)
         ),
         (None, Kind::Text | Kind::Int | Kind::Int32) => field.sql(),
         (None, _) => format!("CAST(\"{}\" AS TEXT)", field.column),

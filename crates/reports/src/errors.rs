@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use watershed_grouping::short_type;
 use watershed_query::QueryError;
+use watershed_schema::DAY_US;
 
 pub use changes::KnownErrors;
 pub use marks::{Change, ErrorStatus, Marks};
@@ -22,7 +23,7 @@ use sql::Statements;
 
 const GROUPS_MAX: usize = 500;
 /// The time before a range in which the first occurrence is looked for.
-const LOOKBACK_US: i64 = 30 * 86_400_000_000;
+const LOOKBACK_US: i64 = 30 * DAY_US;
 
 /// The exceptions with one fingerprint, and those that are merged with them.
 #[derive(Debug, Serialize, JsonSchema)]

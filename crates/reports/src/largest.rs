@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use watershed_query::QueryError;
+use watershed_schema::DAY_US;
 use watershed_schema::proto::{Largest, LargestResponse};
 
 use crate::exact::Exact;
 use crate::selection::between;
 use crate::{Reader, Selection};
 
-const DAY_US: i64 = 86_400_000_000;
 const LISTED_MAX: usize = 20;
 /// The events whose attributes are examined.
 const SAMPLED: u64 = 2_000;

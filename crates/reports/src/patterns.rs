@@ -7,8 +7,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_grouping::Pattern;
 use watershed_query::QueryError;
+use watershed_schema::conventions::LEVELS;
 use watershed_schema::proto::Largest;
-use watershed_sources::LEVELS;
 
 use crate::Reader;
 use crate::exact::Exact;

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_query::QueryError;
-use watershed_traces::literal;
+use watershed_schema::sql::literal;
 
 use crate::selection::{Selection, between, list};
 use crate::{Reader, whole};

@@ -3,7 +3,7 @@
 use chrono::{DateTime, SecondsFormat};
 use schemars::JsonSchema;
 use serde::Serialize;
-use watershed_traces::literal;
+use watershed_schema::sql::literal;
 
 const BUCKETS: i64 = 30;
 /// SQL for the time of an event.

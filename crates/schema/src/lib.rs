@@ -7,6 +7,7 @@ pub mod arrow;
 pub mod batch;
 mod columns;
 mod computed;
+pub mod conventions;
 mod deleted_rows;
 pub mod event_json;
 mod event_type;
@@ -21,7 +22,9 @@ mod placeholders;
 mod positions;
 mod row;
 mod sampling;
+mod search;
 mod selection;
+pub mod sql;
 pub mod topic;
 pub mod wire;
 mod writer;
@@ -40,8 +43,12 @@ pub use placeholders::Placeholders;
 pub use positions::Positions;
 pub use row::{ColumnSet, Projection, Row, Value, Walk};
 pub use sampling::TraceState;
+pub use search::Search;
 pub use selection::Selection;
 pub use writer::{EventWriter, KeyValueWriter};
+
+/// A day of 24 hours in microseconds, the unit of all timestamps.
+pub const DAY_US: i64 = 86_400_000_000;
 
 /// Messages of `proto/`.
 #[allow(

@@ -11,7 +11,7 @@ use watershed_query::{Param, SqlQuery};
 use watershed_reports::time;
 use watershed_schema::TenantId;
 use watershed_schema::proto::{Loss, LossExample, LossGroup};
-use watershed_traces::literal;
+use watershed_schema::sql::literal;
 
 use crate::Service;
 use crate::failure::Failures;

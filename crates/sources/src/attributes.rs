@@ -3,10 +3,9 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use watershed_schema::{Column, Kind};
+use watershed_schema::{Column, Kind, conventions};
 
 use crate::json::{self, Members, quoted};
-use crate::otlp::conventions;
 use crate::rows::Row;
 use crate::secrets;
 

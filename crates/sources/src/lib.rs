@@ -44,7 +44,6 @@ mod visit;
 pub mod web_vitals;
 
 pub use context::{Context, RecordLimits};
-pub use normalize::LEVELS;
 pub use origin::Origin;
 pub(crate) use report::{Fault, excerpt};
 pub use report::{InvalidRequest, Reject, Rejects, Transformed, Warning, Warnings, Written};

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use watershed_schema::Column;
+use watershed_schema::conventions::LEVELS;
 
 /// Whether a column identifies a person or a thing. A blank value there would group unrelated
 /// events, so it is stored as null.
@@ -138,39 +139,6 @@ impl<'a> UrlParts<'a> {
         }
     }
 }
-
-/// The six levels of OpenTelemetry, each with its names in syslog and common logging libraries.
-pub const LEVELS: [&[&str]; 6] = [
-    &[
-        "trace", "trc", "trce", "verbose", "vrb", "finest", "silly", "v",
-    ],
-    &["debug", "dbg", "dbug", "fine", "finer", "config", "d"],
-    &[
-        "info",
-        "inf",
-        "information",
-        "informational",
-        "notice",
-        "log",
-        "success",
-        "normal",
-        "i",
-    ],
-    &["warn", "wrn", "warning", "w"],
-    &["error", "err", "erro", "fail", "severe", "exception", "e"],
-    &[
-        "fatal",
-        "ftl",
-        "critical",
-        "crit",
-        "alert",
-        "emerg",
-        "emergency",
-        "panic",
-        "dpanic",
-        "f",
-    ],
-];
 
 /// `log_level`: from the severity number if it is valid, otherwise from the text.
 pub(crate) fn log_level(number: i64, text: &str) -> Option<&'static str> {

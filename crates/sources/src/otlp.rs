@@ -5,7 +5,6 @@
 
 mod attributes;
 mod columns;
-pub mod conventions;
 mod descriptor;
 pub mod export;
 mod json;

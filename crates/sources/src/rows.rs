@@ -4,6 +4,7 @@
 use std::net::IpAddr;
 
 use serde_json::value::RawValue;
+use watershed_schema::conventions::LEVELS;
 use watershed_schema::limits::RECORD_BYTES_MAX;
 use watershed_schema::{Column, EventType, EventWriter, GeneratedId, Kind, Shared};
 
@@ -292,7 +293,7 @@ impl Row<'_, '_> {
     /// Writes the level of a log line and its number, if the name is that of one.
     pub(crate) fn level(&mut self, name: &str) {
         let level = normalize::log_level(0, name);
-        let mut numbers = crate::LEVELS.iter().zip((1..).step_by(4));
+        let mut numbers = LEVELS.iter().zip((1..).step_by(4));
         self.text(Column::LogLevel, level);
         self.int(
             Column::LogLevelNum,

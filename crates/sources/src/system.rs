@@ -1,12 +1,11 @@
 //! The columns that every source fills the same way.
 
 use watershed_schema::limits::{FUTURE_MICROS_MAX, TIME_MICROS_MAX, TIME_MICROS_MIN};
-use watershed_schema::{Column, EventType, EventWriter, KeyValueWriter};
+use watershed_schema::{Column, DAY_US, EventType, EventWriter, KeyValueWriter};
 
 use crate::time_unit::FIRST_YEAR_SECONDS;
 use crate::{Context, Fault, Warning, Warnings};
 
-const DAY_MICROS: i64 = 86_400_000_000;
 const HOUR_MICROS: i64 = 3_600_000_000;
 
 /// A time that can be stored, microseconds since 1970.
@@ -113,7 +112,7 @@ impl EventTime {
 
 /// Hour of the day, 0 to 23.
 pub(crate) fn hour(us: i64) -> i64 {
-    us.rem_euclid(DAY_MICROS) / HOUR_MICROS
+    us.rem_euclid(DAY_US) / HOUR_MICROS
 }
 
 /// The UTC date as `YYYY-MM-DD`.
@@ -124,7 +123,7 @@ pub(crate) fn date(us: i64) -> String {
 /// Every row has a date, so this avoids allocation and `format!`. The algorithm is from Howard
 /// Hinnant's "chrono-compatible low-level date algorithms".
 fn with_date<T>(us: i64, consume: impl FnOnce(&str) -> T) -> T {
-    let shifted = us.div_euclid(DAY_MICROS) + 719_468;
+    let shifted = us.div_euclid(DAY_US) + 719_468;
     let era = shifted.div_euclid(146_097);
     let day_of_era = shifted.rem_euclid(146_097);
     let year_of_era =
@@ -164,12 +163,12 @@ mod tests {
     #[test]
     fn every_day_has_the_date_that_chrono_gives_it() {
         for days in (-719_528..3_000_000).step_by(97) {
-            let oracle = chrono::DateTime::from_timestamp_micros(days * DAY_MICROS)
+            let oracle = chrono::DateTime::from_timestamp_micros(days * DAY_US)
                 .unwrap()
                 .format("%Y-%m-%d")
                 .to_string();
             assert_eq!(
-                date(days * DAY_MICROS),
+                date(days * DAY_US),
                 oracle.trim_start_matches('+'),
                 "{days}"
             );
@@ -186,7 +185,7 @@ mod tests {
             (19_782, "2024-02-29"),
             (20_781, "2026-11-24"),
         ] {
-            assert_eq!(date(days * DAY_MICROS), text);
+            assert_eq!(date(days * DAY_US), text);
         }
     }
 }

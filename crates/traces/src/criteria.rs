@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use serde_json::Value;
+use watershed_schema::sql::literal;
 
-use crate::scope::literal;
 use crate::span::UNKNOWN_SERVICE;
 use crate::{Error, Scope};
 

@@ -19,6 +19,6 @@ pub mod tree;
 pub use criteria::Criteria;
 pub use error::Error;
 pub use event::{Event, Kind};
-pub use scope::{SAMPLED_TYPES, Scope, literal, span_kind, span_weight, time};
+pub use scope::{SAMPLED_TYPES, Scope, span_kind, span_weight, time};
 pub use table::Table;
 pub use tallies::{BIN_SQL, Bins, Figures, Requests, Tallies, Tally};

@@ -7,8 +7,9 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use watershed_schema::sql::literal;
 
-use crate::scope::{HOUR_US, literal, spans_between, time};
+use crate::scope::{HOUR_US, spans_between, time};
 use crate::span::{Detail, Span};
 use crate::tree::Tree;
 use crate::{Error, Event, Scope, Table};

@@ -4,6 +4,7 @@ use chrono::{DateTime, SecondsFormat};
 use serde::Deserialize;
 use serde_json::Value;
 use watershed_schema::TraceState;
+use watershed_schema::sql::literal;
 
 use crate::Error;
 
@@ -82,12 +83,6 @@ pub(crate) fn spans_between(from_us: i64, to_us: i64) -> String {
     let [from, to] =
         [from_us, to_us].map(|at| time(at.clamp(-62_167_219_200_000_000, 253_402_300_799_999_999)));
     format!("event_type = 'trace' AND timestamp >= '{from}' AND timestamp <= '{to}'")
-}
-
-/// A text in SQL.
-#[must_use]
-pub fn literal(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "''"))
 }
 
 /// RFC 3339 in UTC.

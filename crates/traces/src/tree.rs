@@ -11,9 +11,10 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use watershed_schema::sql::literal;
 
 pub use crate::event::Link;
-use crate::scope::{literal, millis, time};
+use crate::scope::{millis, time};
 use crate::{Event, Kind};
 pub use json::{TraceTree, to_json};
 use shape::Node;

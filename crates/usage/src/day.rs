@@ -5,8 +5,7 @@ use std::ops::RangeInclusive;
 
 use chrono::DateTime;
 use serde::{Deserialize, Serialize};
-
-const DAY_US: i64 = 86_400_000_000;
+use watershed_schema::DAY_US;
 
 /// A day in UTC, counted from 1970.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use watershed_sources::otlp::conventions::ATTRIBUTES;
+use watershed_schema::conventions::ATTRIBUTES;
 
 /// Paragraphs of a reason and the names that it covers. A trailing `*` makes a name a prefix.
 const UNMAPPED: &str = include_str!("unmapped_attributes.txt");

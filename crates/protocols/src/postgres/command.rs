@@ -259,7 +259,10 @@ mod tests {
             let words = (0..random.usize(..7)).map(|_| WORDS[random.usize(..WORDS.len())]);
             let text = words.collect::<Vec<_>>().join(" ");
             drop(parse(&text));
-            let sql = format!("Set /**/ LOCAL a.B TO '{}'", text.replace('\'', "''"));
+            let sql = format!(
+                "Set /**/ LOCAL a.B TO {}",
+                watershed_schema::sql::literal(&text)
+            );
             assert_eq!(
                 parse(&sql),
                 Ok(assignment("a.b".to_owned(), Some(text), true))

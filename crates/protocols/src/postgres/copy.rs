@@ -263,7 +263,7 @@ mod tests {
             )
             .join(" ");
             drop(parse(&format!("COPY {text}")));
-            let query = format!("SELECT ('{}') FROM t", text.replace('\'', "''"));
+            let query = format!("SELECT ({}) FROM t", watershed_schema::sql::literal(&text));
             let (read, options) = parse(&format!(
                 "copy /**/ ({query}) To stdout (FORMAT \"csv\", HEADER)"
             ))

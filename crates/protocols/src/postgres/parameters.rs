@@ -2,7 +2,8 @@
 
 use pgwire::api::Type;
 use watershed_pgtypes::element_oid;
-use watershed_pgtypes::print::{self, DAY_US, EPOCH_DAYS, display};
+use watershed_pgtypes::print::{self, EPOCH_DAYS, display};
+use watershed_schema::DAY_US;
 use watershed_service::postgres::Parameter;
 
 use super::failure::{self, Failure};

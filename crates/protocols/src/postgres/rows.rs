@@ -17,8 +17,9 @@ use bytes::{BufMut as _, BytesMut};
 use pgwire::api::Type;
 use pgwire::messages::Message as _;
 use pgwire::messages::data::{FieldDescription, RowDescription};
-use watershed_pgtypes::print::{self, DAY_US, EPOCH_DAYS, display};
+use watershed_pgtypes::print::{self, EPOCH_DAYS, display};
 use watershed_pgtypes::{Numeric, TimeZone, element_oid, type_oid};
+use watershed_schema::DAY_US;
 use watershed_service::Encoder;
 
 use super::copy;

@@ -4,8 +4,8 @@ use datafusion::common::Result;
 use datafusion::functions::string::expr_fn::lower;
 use datafusion::logical_expr::{Expr, case, when};
 use datafusion::prelude::{coalesce, lit};
+use watershed_schema::conventions::LEVELS;
 use watershed_schema::{Column, EventType};
-use watershed_sources::LEVELS;
 
 use super::column;
 use crate::functions::spans::{CLIENT, CONSUMER, IS_REQUEST, PRODUCER, SERVER};

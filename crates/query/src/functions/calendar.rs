@@ -1,11 +1,11 @@
 //! Calendar periods, in UTC and in a time zone: numbered without holes, so that the one `k` later is `index + k`.
 
 use chrono::{Datelike as _, NaiveDate};
+use watershed_schema::DAY_US;
 
 use super::zone::Zone;
 
 const HOUR_US: i64 = 3_600_000_000;
-const DAY_US: i64 = 86_400_000_000;
 
 /// Length of a period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]

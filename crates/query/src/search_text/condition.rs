@@ -1,8 +1,8 @@
 //! Writes the tree of a search as a SQL condition. A client's text becomes only literals.
 
+use watershed_schema::conventions::LEVELS;
+use watershed_schema::sql::literal;
 use watershed_schema::{Column, Kind};
-use watershed_sources::LEVELS;
-use watershed_traces::literal;
 
 use super::Mistake;
 use super::field::{Field, TEMPLATE_FIELD, is_known, is_message};

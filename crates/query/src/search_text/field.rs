@@ -1,7 +1,7 @@
 //! The fields of a search: columns, paths into JSON, and the names of OpenTelemetry.
 
+use watershed_schema::conventions::ATTRIBUTES;
 use watershed_schema::{COMPUTED, Column, Kind};
-use watershed_sources::otlp::conventions::ATTRIBUTES;
 
 use super::Mistake;
 use super::parse::Text;

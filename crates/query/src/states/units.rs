@@ -10,7 +10,7 @@ use super::times::Times;
 use crate::runtime::cores;
 use crate::scan::lake::portable::FilePart;
 
-const PERIODS_US: [i64; 2] = [86_400_000_000, 3_600_000_000];
+const PERIODS_US: [i64; 2] = [watershed_schema::DAY_US, 3_600_000_000];
 /// The start of a range soon moves into the files in this fraction of it.
 const OLDEST_SHARE: i64 = 16;
 

@@ -123,7 +123,7 @@ fn search(random: &mut Rng, events: &[Event], depth: u8) -> (String, Vec<bool>, 
 }
 
 fn condition(text: &str) -> String {
-    format!("search('{}')", text.replace('\'', "''"))
+    format!("search({})", watershed_schema::sql::literal(text))
 }
 
 #[tokio::test(flavor = "multi_thread")]

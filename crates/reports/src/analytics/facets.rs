@@ -12,8 +12,7 @@ use watershed_query::analysis::range::{self, Range};
 use watershed_query::analysis::{VALUES_MAX, ValueCounts, filter};
 use watershed_query::{QueryError, search_field};
 use watershed_schema::Kind;
-
-use watershed_traces::literal;
+use watershed_schema::sql::literal;
 
 use crate::Reader;
 

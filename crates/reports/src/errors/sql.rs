@@ -2,7 +2,7 @@
 
 use watershed_panels::Labels;
 use watershed_query::{QueryError, SearchTerm, search_terms};
-use watershed_traces::literal;
+use watershed_schema::sql::literal;
 
 use super::Marks;
 use crate::selection::{MICROS, Selection, between, list, trend};

@@ -6,7 +6,7 @@ use arrow::array::AsArray as _;
 use watershed_access::{Access, Caller, Refusal};
 use watershed_schema::TenantId;
 use watershed_schema::proto::{PeerDeleteFilter, PeerPerson};
-use watershed_traces::literal;
+use watershed_schema::sql::literal;
 
 use super::RowsToDelete;
 use super::matching::Matching;

@@ -9,8 +9,8 @@ use watershed_actors::now_us;
 use watershed_query::search_purpose;
 use watershed_reports::time;
 use watershed_schema::proto::{DeleteMatchingRequest, DeleteTextRequest, PeerDeleteFilter};
+use watershed_schema::sql::literal;
 use watershed_schema::{Column, DeletedRows, Row, TenantId, Value};
-use watershed_traces::literal;
 
 use super::text::Text;
 use crate::Service;

@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use regex::bytes::Regex;
 use watershed_access::Refusal;
+use watershed_schema::sql::literal;
 use watershed_schema::{Column, Kind, Row, Value};
-use watershed_traces::literal;
 
 const BYTES_MAX: usize = 4_096;
 /// Of the texts of a search.

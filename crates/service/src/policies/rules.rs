@@ -16,7 +16,7 @@ use watershed_policy::{Action, Fates, Rule, takes_more};
 use watershed_query::{QueryError, batch_bytes};
 use watershed_reports::{Reader, time};
 use watershed_schema::proto::{Loss, LossExample, LossGroup, PolicyPreview};
-use watershed_schema::{BatchBuilder, Column, EventWriter, Kind, TenantId};
+use watershed_schema::{BatchBuilder, Column, DAY_US, EventWriter, Kind, TenantId};
 
 use crate::Service;
 use crate::failure::Failures;
@@ -25,7 +25,6 @@ use crate::loss;
 /// The texts of a [`LossExample`].
 const EXAMPLE: &str = "left(coalesce(service_name, ''), 200) AS service, \
     left(coalesce(log_message, error_message, metric_name, event_name), 200) AS example";
-const DAY_US: i64 = 86_400_000_000;
 /// The events that are read back for one rule and tenant.
 const EXAMINED_MAX: u64 = 10_000;
 const EXAMINED_BYTES_MAX: usize = 32 << 20;

@@ -3,10 +3,10 @@
 //! The current name wins over a deprecated one. Of two attributes with the same name the last
 //! wins, as in `json_get`.
 
+use watershed_schema::conventions::{self, Applies};
 use watershed_schema::{Column, EventWriter, Kind};
 
 use super::attributes::{Attributes, as_text};
-use super::conventions::{self, Applies};
 use super::walk::AnyValue;
 use crate::normalize::{self, UrlParts};
 

@@ -4,12 +4,11 @@
 
 use std::sync::LazyLock;
 
-use watershed_schema::{ACTION_SOURCE, Column};
+use watershed_schema::{ACTION_SOURCE, Column, conventions};
 use watershed_visitor::url;
 
 use super::cut::Cut;
 use super::path::Path;
-use crate::otlp::conventions;
 
 const TAIL: &[&str] = &["workers_tail"];
 

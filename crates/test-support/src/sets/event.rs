@@ -2,10 +2,11 @@
 
 use watershed_schema::{Column, EventWriter};
 
+pub use watershed_schema::DAY_US;
+
 pub const SHARDS: u16 = 3;
 pub const MINUTE_US: i64 = 60_000_000;
 pub const HOUR_US: i64 = 60 * MINUTE_US;
-pub const DAY_US: i64 = 24 * HOUR_US;
 /// 2026-03-04 00:00, a Wednesday.
 pub const DAY0_US: i64 = 1_772_582_400_000_000;
 

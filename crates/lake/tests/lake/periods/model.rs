@@ -14,9 +14,10 @@ use watershed_schema::{BatchBuilder, Column, Epoch, Seq, TenantId};
 use watershed_test_support::compaction::{OURS, World, sorted_inside};
 use watershed_test_support::tenant;
 
+pub(super) use watershed_schema::DAY_US;
+
 pub(super) const EPOCH: Epoch = Epoch(1);
 pub(super) const HOUR_US: i64 = 3_600_000_000;
-pub(super) const DAY_US: i64 = 24 * HOUR_US;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Event {

@@ -4,6 +4,7 @@ use axum::extract::State;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use watershed_schema::Column;
+use watershed_schema::sql::literal;
 use watershed_service::{Caller, Refusal, Statement};
 
 use crate::http::openapi::{Route, get, tagged};
@@ -122,8 +123,4 @@ pub(super) fn projection(names: &str) -> Result<Vec<Column>, Refusal> {
         }
     }
     Ok(columns)
-}
-
-fn literal(text: &str) -> String {
-    format!("'{}'", text.replace('\'', "''"))
 }

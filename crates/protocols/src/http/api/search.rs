@@ -3,7 +3,7 @@
 use axum::extract::State;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use watershed_client::Search;
+use watershed_schema::Search;
 use watershed_service::{Refusal, Statement, TimeRange};
 
 use crate::http::openapi::{Route, get, tagged};

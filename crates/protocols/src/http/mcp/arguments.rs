@@ -6,8 +6,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use watershed_client::Search;
-use watershed_schema::Column;
+use watershed_schema::{Column, Search};
 use watershed_service::{Refusal, Selection, TimeRange};
 
 use super::line::{TEXT_BYTES_DEFAULT, TEXT_BYTES_MAX};

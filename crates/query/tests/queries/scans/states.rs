@@ -7,15 +7,13 @@ use fastrand::Rng;
 use watershed_lake::storage::Files;
 use watershed_lake::{CompactionLimits, DeleteFilter, STATE_CACHE_BYTES_DEFAULT};
 use watershed_query::{Engine, Limits, Optimization};
-use watershed_schema::{BatchBuilder, Column, Epoch, TenantId};
+use watershed_schema::{BatchBuilder, Column, DAY_US, Epoch, TenantId};
 
 use super::cold::{Cold, HOUR_US, LIMITS, SHARD, open_with, trace};
 use super::hot::Hot;
 use super::merged::{ROWS, Table, run};
 use crate::support::cluster::cluster;
 use crate::support::texts;
-
-const DAY_US: i64 = 24 * HOUR_US;
 
 /// Two tenants in the same files, whose slices are short.
 struct World {

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+use watershed_schema::sql::literal;
 use watershed_schema::{COMPUTED, Column, Kind};
 use watershed_service::sample::Counts;
 use watershed_service::{Listing, Refusal, function_names};
@@ -143,12 +144,9 @@ async fn overview(call: &Call, query: &str, times: &Times, page: (usize, usize))
     let condition = times.condition(query);
     let (mut lines, mut selections) = (Vec::new(), Vec::new());
     for kind in types(call, &condition).await? {
-        let name = kind["event_type"]
-            .as_str()
-            .unwrap_or_default()
-            .replace('\'', "''");
+        let name = literal(kind["event_type"].as_str().unwrap_or_default());
         let newest = format!(
-            "{condition} AND event_type = '{name}' ORDER BY timestamp DESC, _shard DESC, _seq DESC LIMIT {SAMPLE_EVENTS}"
+            "{condition} AND event_type = {name} ORDER BY timestamp DESC, _shard DESC, _seq DESC LIMIT {SAMPLE_EVENTS}"
         );
         selections.push(newest);
         lines.push(without(kind, &[]));

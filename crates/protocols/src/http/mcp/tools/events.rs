@@ -89,7 +89,7 @@ impl Tool for Search {
         };
         let columns = arguments::columns(&self.columns, COLUMNS)?;
         let mut report = Report::new(call.link("explore", &times.and(&[("q", &self.query)])));
-        let search = watershed_client::Search {
+        let search = watershed_schema::Search {
             text: self.query,
             from: Some(times.from.clone()),
             to: Some(times.to.clone()),

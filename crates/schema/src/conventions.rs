@@ -1,12 +1,46 @@
-//! The attributes of the semantic conventions that have a column, by current and deprecated name.
+//! OpenTelemetry's log levels, and the attributes of its semantic conventions that have a column, by
+//! current and deprecated name.
 //!
-//! A test compares this table with the published registry.
+//! A test compares the attributes with the published registry.
 
-use watershed_schema::Column;
+use crate::Column;
+
+/// The six levels of OpenTelemetry, each with its names in syslog and common logging libraries.
+pub const LEVELS: [&[&str]; 6] = [
+    &[
+        "trace", "trc", "trce", "verbose", "vrb", "finest", "silly", "v",
+    ],
+    &["debug", "dbg", "dbug", "fine", "finer", "config", "d"],
+    &[
+        "info",
+        "inf",
+        "information",
+        "informational",
+        "notice",
+        "log",
+        "success",
+        "normal",
+        "i",
+    ],
+    &["warn", "wrn", "warning", "w"],
+    &["error", "err", "erro", "fail", "severe", "exception", "e"],
+    &[
+        "fatal",
+        "ftl",
+        "critical",
+        "crit",
+        "alert",
+        "emerg",
+        "emergency",
+        "panic",
+        "dpanic",
+        "f",
+    ],
+];
 
 /// The places where an attribute fills its column.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Applies {
+pub enum Applies {
     /// On a span, log record or data point.
     Record,
     /// On a record, or on the resource as the default for its records.
@@ -23,23 +57,28 @@ pub(super) enum Applies {
     Target,
 }
 
-#[derive(Clone, Copy)]
-pub(super) struct Convention {
-    pub(super) column: Column,
+/// The column that an attribute fills.
+#[derive(Clone, Copy, Debug)]
+pub struct Convention {
+    /// The column.
+    pub column: Column,
     /// Of several attributes for one column, the lowest rank wins.
-    pub(super) rank: u8,
-    pub(super) applies: Applies,
+    pub rank: u8,
+    /// The places where it does.
+    pub applies: Applies,
 }
 
 /// The column of an attribute that describes a span and not its resource, and the attribute's rank.
-pub(crate) fn column_of_span(name: &str) -> Option<(Column, u8)> {
+#[must_use]
+pub fn column_of_span(name: &str) -> Option<(Column, u8)> {
     let convention = of(name)?;
     matches!(convention.applies, Applies::Record | Applies::Anywhere)
         .then_some((convention.column, convention.rank))
 }
 
 /// Whether an attribute of a resource fills a column.
-pub(crate) fn is_of_resource(name: &str) -> bool {
+#[must_use]
+pub fn is_of_resource(name: &str) -> bool {
     of(name).is_some_and(|one| matches!(one.applies, Applies::Anywhere | Applies::Resource))
 }
 
@@ -48,7 +87,9 @@ macro_rules! conventions {
         /// All attribute names that have a column.
         pub const ATTRIBUTES: &[(&str, Column)] = &[$(($name, Column::$column),)*];
 
-        pub(super) fn of(name: &str) -> Option<Convention> {
+        /// The convention of an attribute name.
+        #[must_use]
+        pub fn of(name: &str) -> Option<Convention> {
             match name {
                 $($name => Some(Convention {
                     column: Column::$column,
