@@ -4,15 +4,31 @@ import { param, setParams } from "./url.js";
 /** @typedef {{ from: number, to: number }} Range */
 
 export const DAY = 86_400_000;
-/** @type {Record<string, number>} */
-const UNITS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: DAY, w: 7 * DAY };
+/** @type {[RegExp, number][]} */
+const UNITS = [
+  [/^(M|months?)$/, 30 * DAY],
+  [/^(y|yrs?|years?)$/, 365 * DAY],
+  [/^(w|wks?|weeks?)$/, 7 * DAY],
+  [/^(d|days?)$/, DAY],
+  [/^(h|hrs?|hours?)$/i, 3_600_000],
+  [/^(m|mins?|minutes?)$/i, 60_000],
+  [/^(s|secs?|seconds?)$/i, 1000],
+  [/^(ms|msec|millis)$/i, 1],
+  [/^([uµμ]s|usec)$/i, 1e-3],
+  [/^(ns|nsec|nanos)$/i, 1e-6],
+];
 const STEPS = "1ms 10ms 100ms 1s 2s 5s 10s 30s 1m 2m 5m 10m 30m 1h 3h 6h 12h 1d 2d 1w".split(" ").map(parseDuration);
 
-/** @param {string} text */
+/** Reads a duration of 1 ms to 300 years as the server does in documents, such as `1h30m`. @param {string} text */
 export function parseDuration(text) {
-  const match = /^([1-9]\d{0,3})(ms|[smhdw])$/.exec(text);
-  if (!match) throw new Error(`"${text}" is not a duration such as 15m, 4h or 7d.`);
-  return Number(match[1]) * UNITS[match[2]];
+  const terms = [...text.trim().matchAll(/([\d.\s]+(?:e[+-]?\d+\s*)?)(\p{L}+)/giuy)];
+  const each = terms.map(([, number, unit]) => {
+    const size = UNITS.find(([names]) => names.test(unit))?.[1] ?? Number.NaN;
+    return number.trim() ? Number(number.replace(/\s/g, "")) * size : Number.NaN;
+  });
+  const ms = Math.round(each.reduce((sum, one) => sum + one, 0));
+  if (terms.map(([term]) => term).join("") === text.trim() && ms > 0 && ms <= 300 * 365 * DAY) return ms;
+  throw new Error(`"${text}" is not a duration such as 15m, 4h or 7d.`);
 }
 
 /** Consecutive events mostly share their second, and `Date.parse` is slow. */

@@ -7,7 +7,7 @@ import { valueTicks } from "../../console/charts/axes.js";
 import { term } from "../../console/lib/conditions.js";
 import { bytes, colorOf, compact, count, duration } from "../../console/lib/format.js";
 import { parse, toggle } from "../../console/lib/search.js";
-import { parseTime } from "../../console/lib/time.js";
+import { parseDuration, parseTime } from "../../console/lib/time.js";
 import { lanesOf } from "../../console/lib/trace.js";
 import { unitFormat, unitOf } from "../../console/lib/units.js";
 import { readRecording } from "../../console/replay/recording.js";
@@ -16,6 +16,15 @@ import { metricsOf } from "../../console/views/metrics/catalog.js";
 import { filterText, parseFilter, queriesOf, stepFor } from "../../console/views/metrics/promql.js";
 import { seeded } from "./support/data.mjs";
 import { ROOT } from "./support/server.mjs";
+
+test("durations have the spellings of the server", () => {
+  for (const text of ["30d", "1M", "1 month", "4 weeks 2days", "29d23H60min", "3e1d", ".5M 15d", "2592000000000µs"]) {
+    assert.equal(parseDuration(text), 30 * 86_400_000, text);
+  }
+  for (const text of ["", "d", "7", "0s", "-1d", "1h30", "1m s", "1.2.3s", "3 moons", "301y"]) {
+    assert.throws(() => parseDuration(text), /is not a duration/, text);
+  }
+});
 
 test("any field and value survive the search syntax", () => {
   const random = seeded(1);

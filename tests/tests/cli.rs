@@ -1,6 +1,7 @@
 //! The command line against a running node, and the packages that install it.
 
 mod documented;
+mod durations;
 mod import;
 mod long;
 mod messages;

@@ -1,6 +1,6 @@
 /** @file The JSON of panels, dashboards and their results, and what follows from it. */
 import { MEASURE_TITLES, MEASURES } from "../../lib/measures.js";
-import { DAY } from "../../lib/time.js";
+import { DAY, parseDuration } from "../../lib/time.js";
 
 /** @import { Row } from "../../lib/api.js" */
 /** @typedef {{ search?: string, by?: string | string[], measure?: string, sql?: string, promql?: string | string[], count?: Row, funnel?: Row, cohort?: Row }} Query */
@@ -25,7 +25,7 @@ import { DAY } from "../../lib/time.js";
 /** The limits of a panel's size, in cells of the grid. */
 export const SIZE_MAX = { width: 12, height: 12 };
 /** @type {Record<string, number>} */
-const UNITS_MS = { y: 365 * DAY, w: 7 * DAY, d: DAY, h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
+const UNITS_MS = { d: DAY, h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
 
 /** @param {Panel} panel */
 export const sizeOf = ({ width = 6, height = 2 }) => ({ width, height });
@@ -57,11 +57,10 @@ export function titleOf({ title, query }) {
   return `${title || own[kind] || kind}`.slice(0, 200);
 }
 
-/** Reads a duration as the server does, such as `1h30m`. @param {string} text */
+/** Reads the duration of a document. @param {string} text */
 export function spanMs(text) {
-  const parts = /^(\d+(ms|[ywdhms]))+$/.test(text) ? [...text.matchAll(/(\d+)(ms|\D)/g)] : [];
-  const ms = parts.reduce((sum, [, number, unit]) => sum + Number(number) * UNITS_MS[unit], 0);
-  if (ms > 0 && ms <= 3660 * DAY) return ms;
+  const ms = parseDuration(text);
+  if (ms <= 3660 * DAY) return ms;
   throw new Error(`"${text}" is not a duration such as 15m, 4h or 7d, of at most ten years.`);
 }
 

@@ -1,6 +1,6 @@
 //! Checks a file, and turns its groups into rules.
 
-use watershed_panels::{Invalid, Span, at_most, invalid};
+use watershed_documents::{Invalid, Span, at_most, invalid};
 
 use crate::file::{Group, RuleFile};
 use crate::rule::{Inherited, Rule};
@@ -13,7 +13,7 @@ impl RuleFile {
     /// # Errors
     /// With the first mistake and its group.
     pub fn read(bytes: &[u8]) -> Result<Self, Invalid> {
-        let file: Self = watershed_panels::read(bytes)?;
+        let file: Self = watershed_documents::read(bytes)?;
         for (at, group) in file.groups.iter().enumerate() {
             group.check()?;
             if file.groups[..at]

@@ -2,10 +2,8 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
-use watershed_panels::{
-    Labels, Measure, Panel, Span, Threshold, bounded_list, is_default, one_or_many,
-    one_or_many_schema,
-};
+use watershed_documents::{Span, bounded_list, is_default, one_or_many, one_or_many_schema};
+use watershed_panels::{Labels, Measure, Panel, Threshold};
 
 const GROUPS_MAX: usize = 400;
 const RULES_MAX: usize = 200;

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 
 use regex::Regex;
 use serde::{Deserialize, Serialize};
-use watershed_panels::{Labels, is_default, term};
+use watershed_documents::is_default;
+use watershed_panels::{Labels, term};
 use watershed_schema::DeletedRows;
 use watershed_schema::limits::OBJECT_VALUE_BYTES_MAX;
 

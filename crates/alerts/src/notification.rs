@@ -2,7 +2,8 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use watershed_panels::{Invalid, Labels, at_most, invalid};
+use watershed_documents::{Invalid, at_most, invalid};
+use watershed_panels::Labels;
 use watershed_promql::{Matcher, Selectors};
 
 use crate::state::{Alert, Erased, Phase, RuleState};

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use watershed_panels::{Invalid, Labels, Query, QueryKind, Span, Threshold, at_most, invalid};
+use watershed_documents::{Invalid, Span, at_most, invalid};
+use watershed_panels::{Labels, Query, QueryKind, Threshold};
 use watershed_promql::{Kind, Steps};
 
 use crate::bytes_of;

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use watershed_panels::{Labels, is_default, page_link};
+use watershed_documents::is_default;
+use watershed_panels::{Labels, page_link};
 
 use crate::file::Group;
 use crate::matches::{Matches, RuleError};

@@ -9,6 +9,7 @@ use chrono::{
     DateTime, FixedOffset, Local, MappedLocalTime, NaiveDate, NaiveDateTime, NaiveTime,
     SecondsFormat, TimeDelta, Utc,
 };
+use watershed_documents::duration::{self, Place};
 
 const DURATIONS: &str = "a duration such as 90s, 5min, 1h30m or 7days";
 pub(crate) const TIMES: &str = "a time such as 2026-03-01, 2026-03-01T14:30 or 2026-03-01T14:30:00Z, or a duration before now such as 5min";
@@ -126,14 +127,12 @@ pub(crate) fn localize(text: &str) -> String {
 
 /// Reads a duration. As in the analytics API, `1M` is 30 days and `1y` is 365.
 pub(crate) fn duration(text: &str) -> anyhow::Result<Duration> {
-    let days = [('M', 30), ('y', 365)]
-        .into_iter()
-        .find_map(|(unit, days)| {
-            Some(u64::from(text.strip_suffix(unit)?.parse::<u32>().ok()?) * days)
-        });
-    days.map(|days| Duration::from_secs(days * 86_400))
-        .or_else(|| humantime::parse_duration(text).ok())
-        .with_context(|| format!("expected {DURATIONS}"))
+    duration::parse(text, Place::Command).with_context(|| format!("expected {DURATIONS}"))
+}
+
+/// Reads the lifetime of a key, in which months and years are averages, as in settings.
+pub(crate) fn lifetime(text: &str) -> anyhow::Result<Duration> {
+    duration::parse(text, Place::Setting).with_context(|| format!("expected {DURATIONS}"))
 }
 
 /// A time as it was typed. It is resolved later, when `--tz` is known.

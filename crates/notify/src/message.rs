@@ -3,7 +3,8 @@
 
 use serde_json::{Value, json};
 use watershed_alerts::{Alert, Notification, Phase};
-use watershed_panels::{Labels, rfc3339};
+use watershed_documents::rfc3339;
+use watershed_panels::Labels;
 use xxhash_rust::xxh3::xxh3_64;
 
 /// A rule cannot set this label, so routes in Alertmanager can rely on it.

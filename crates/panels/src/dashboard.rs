@@ -2,9 +2,9 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize};
+use watershed_documents::{Invalid, Span, at_most, bounded_list, invalid, is_default};
 
 use crate::Panel;
-use crate::document::{Invalid, Span, at_most, bounded_list, invalid, is_default};
 
 /// The panels of a dashboard, and of a request.
 pub const PANELS_MAX: usize = 100;

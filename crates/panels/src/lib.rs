@@ -1,7 +1,6 @@
 //! Panels and dashboards as documents (`docs/dashboards.md`). The crate runs no query and does no I/O.
 
 mod dashboard;
-mod document;
 mod links;
 mod measure;
 mod panel;
@@ -10,10 +9,6 @@ mod ready_made;
 mod tests;
 
 pub use dashboard::{Dashboard, PANELS_MAX, SavedSearch, Variable, check_variable, panel_list};
-pub use document::{
-    Invalid, Span, at_most, bounded_list, invalid, is_default, one_or_many, one_or_many_schema,
-    read, rfc3339, text_of,
-};
 pub use links::{encoded, page_link, term};
 pub use measure::{Measure, Threshold};
 pub use panel::{Display, Labels, Panel, Query, QueryKind};

@@ -3,9 +3,9 @@
 
 use std::fmt::Write as _;
 
+use watershed_documents::rfc3339;
 use watershed_schema::{COMPUTED, Column};
 
-use crate::document::rfc3339;
 use crate::panel::{Labels, Query, QueryKind};
 
 fn quoted(text: &str) -> String {

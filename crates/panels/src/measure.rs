@@ -2,8 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-
-use crate::document::{Invalid, invalid};
+use watershed_documents::{Invalid, invalid};
 
 /// A figure of the product, with the definition that its view has (`docs/dashboards.md`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

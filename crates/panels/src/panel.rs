@@ -6,11 +6,11 @@ use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
-use watershed_schema::proto::{CohortRequest, FunnelRequest, TrackRequest};
-
-use crate::document::{
+use watershed_documents::{
     Invalid, Span, at_most, invalid, is_default, one_or_many, one_or_many_schema,
 };
+use watershed_schema::proto::{CohortRequest, FunnelRequest, TrackRequest};
+
 use crate::{Measure, Threshold};
 
 const TEXT_BYTES_MAX: usize = 32 << 10;

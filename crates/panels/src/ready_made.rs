@@ -67,6 +67,7 @@ impl ReadyMade {
     /// The dashboard, without a name.
     #[must_use]
     pub fn dashboard(&self) -> Dashboard {
-        crate::read(self.file.as_bytes()).expect("invariant: tests read each of these files")
+        watershed_documents::read(self.file.as_bytes())
+            .expect("invariant: tests read each of these files")
     }
 }

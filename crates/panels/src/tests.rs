@@ -1,8 +1,9 @@
 //! Documents as people save them, and as they break them.
 
 use proptest::prelude::*;
+use watershed_documents::{Span, read};
 
-use crate::{Dashboard, READY_MADE, Span, read};
+use crate::{Dashboard, READY_MADE};
 
 #[test]
 fn ready_made_dashboards_are_valid_in_every_encoding() {

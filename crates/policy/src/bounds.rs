@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use watershed_panels::{Invalid, invalid};
+use watershed_documents::{Invalid, invalid};
 use watershed_schema::{EVENT_TYPES, EventType};
 
 use crate::{Bounds, Kept, Limit, Limits, Policy, Retention, Rule, Stored};

@@ -8,7 +8,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::de::{Error as _, IntoDeserializer as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
-use watershed_panels::{Invalid, Span, at_most, invalid, is_default, read};
+use watershed_documents::{Invalid, Span, at_most, invalid, is_default, read};
 use watershed_schema::{EVENT_TYPES, EventType};
 
 use crate::Rule;

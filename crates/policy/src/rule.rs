@@ -2,7 +2,7 @@
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use watershed_panels::{Invalid, at_most, invalid, is_default, one_or_many, one_or_many_schema};
+use watershed_documents::{Invalid, at_most, invalid, is_default, one_or_many, one_or_many_schema};
 use watershed_schema::sql::literal;
 use watershed_sources::removal::Field;
 use watershed_traces::SAMPLED_TYPES;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use watershed_panels::rfc3339;
+use watershed_documents::rfc3339;
 use watershed_schema::proto::RetentionWait;
 use watershed_schema::{EVENT_TYPES, EventType};
 

@@ -4,7 +4,8 @@ use bytes::Bytes;
 use watershed_access::{Access, Caller, Refusal};
 use watershed_actors::{ObjectError, ObjectKey};
 use watershed_alerts::{Group, Silence};
-use watershed_panels::{Dashboard, Invalid, READY_MADE, SavedSearch, invalid, read};
+use watershed_documents::{Invalid, invalid, read};
+use watershed_panels::{Dashboard, READY_MADE, SavedSearch};
 use watershed_schema::TenantId;
 use watershed_schema::proto::{
     DeleteObjectRequest, GetObjectRequest, ListObjectsRequest, ListObjectsResponse, Object,

@@ -7,7 +7,7 @@ mod rules;
 use watershed_access::{Access, Caller, Refusal};
 use watershed_actors::ObjectKey;
 use watershed_cluster::ControlView;
-use watershed_panels::at_most;
+use watershed_documents::at_most;
 use watershed_policy::{
     ALL_TENANTS, Author, DEFAULTS, KIND, Layers, NAME, Policy, Settings, Stored, TENANT_RULES_MAX,
 };

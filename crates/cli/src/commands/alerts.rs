@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use serde::Deserialize;
-use watershed_panels::rfc3339;
+use watershed_documents::rfc3339;
 use watershed_schema::proto::{TestRulesRequest, TestRulesResponse};
 
 use super::dashboards::read_document;
@@ -90,7 +90,7 @@ struct Name {
 fn check_group_names(files: &[PathBuf], texts: &[String]) -> Result<(), Failure> {
     let mut seen = BTreeMap::new();
     for (at, text) in texts.iter().enumerate() {
-        let names = watershed_panels::read::<Names>(text.as_bytes());
+        let names = watershed_documents::read::<Names>(text.as_bytes());
         for Name { name } in names.into_iter().flat_map(|names| names.groups) {
             if let Some(first) = seen.insert(name.clone(), at).filter(|first| *first != at) {
                 let [first, second] = [first, at].map(|at| files[at].display());

@@ -5,7 +5,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
-use watershed_panels::{Dashboard, rfc3339};
+use watershed_documents::rfc3339;
+use watershed_panels::Dashboard;
 
 use crate::Target;
 use crate::out::{self, Failure};
@@ -72,7 +73,7 @@ pub(super) fn read_document(path: &Path) -> Result<String, Failure> {
             Box::new(std::fs::File::open(path)?)
         };
         input.take(READ_BYTES_MAX).read_to_end(&mut bytes)?;
-        anyhow::Ok(watershed_panels::text_of(&bytes)?)
+        anyhow::Ok(watershed_documents::text_of(&bytes)?)
     };
     read()
         .with_context(|| path.display().to_string())
@@ -123,7 +124,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
             let mut all = Vec::new();
             for path in &files {
                 let text = read_document(path)?;
-                let read = watershed_panels::read::<Dashboard>(text.as_bytes())
+                let read = watershed_documents::read::<Dashboard>(text.as_bytes())
                     .and_then(|one| one.check().map(|()| one));
                 let mut dashboard = read
                     .with_context(|| path.display().to_string())

@@ -51,7 +51,7 @@ enum Action {
         /// Id of the key, from `watershed keys list`.
         id: String,
         /// Time for which the old key stays valid.
-        #[arg(long, default_value = "24h", value_name = "DURATION", value_parser = humantime::parse_duration)]
+        #[arg(long, default_value = "24h", value_name = "DURATION", value_parser = crate::time::lifetime)]
         overlap: Duration,
         #[command(flatten)]
         common: Common,
@@ -95,7 +95,7 @@ struct Create {
     #[arg(long)]
     name: Option<String>,
     /// Lifetime, for example 90d. By default the key expires with the one that creates it.
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = crate::time::lifetime)]
     expires: Option<Duration>,
     /// Create a public key (wsp_) for web pages of this origin. Can be repeated.
     #[arg(long, value_delimiter = ',', value_name = "URL")]

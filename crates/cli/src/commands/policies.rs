@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use serde_json::Value;
 use watershed_client::{Policies, StoredPolicy};
-use watershed_panels::rfc3339;
+use watershed_documents::rfc3339;
 
 use super::dashboards::read_document;
 use crate::Target;

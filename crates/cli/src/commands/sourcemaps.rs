@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use watershed_client::{DeleteSourceMapsRequest, SourceMapFile, UploadSourceMapsRequest};
-use watershed_panels::rfc3339;
+use watershed_documents::rfc3339;
 use watershed_sourcemaps::MAP_BYTES_MAX;
 
 use crate::out::{self, Failure};

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use watershed_documents::duration::{self, Place};
 
 /// A duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,9 +36,9 @@ impl Serialize for DurationSetting {
 impl<'de> Deserialize<'de> for DurationSetting {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let text = String::deserialize(deserializer)?;
-        humantime::parse_duration(&text).map(Self).map_err(|error| {
-            D::Error::custom(format!("`{text}` is not a duration such as 5m: {error}"))
-        })
+        duration::parse(&text, Place::Setting)
+            .map(Self)
+            .ok_or_else(|| D::Error::custom(format!("`{text}` is not a duration such as 5m")))
     }
 }
 

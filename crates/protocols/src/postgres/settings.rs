@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use watershed_documents::duration::{self, Place};
 use watershed_pgtypes::TimeZone;
 
 use super::failure::{self, Failure};
@@ -144,7 +145,7 @@ impl Settings {
             Timeout => {
                 let timeout = match value.parse() {
                     Ok(ms) => Some(Duration::from_millis(ms)),
-                    Err(_) => humantime::parse_duration(value).ok(),
+                    Err(_) => duration::parse(value, Place::Setting),
                 };
                 let timeout = timeout.ok_or_else(|| refused("use a duration such as 5s"))?;
                 self.deadline = (!timeout.is_zero()).then_some(timeout);

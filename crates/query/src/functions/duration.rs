@@ -1,7 +1,9 @@
-//! Durations such as `7d`, `7days` or `1h 30m`.
+//! The durations of queries, in microseconds.
 
-const DAY_SECONDS: u64 = 86_400;
-const LONGEST_US: i64 = 300 * 365 * 86_400 * 1_000_000;
+use watershed_documents::duration::{self, Place};
+use watershed_schema::DAY_US;
+
+const LONGEST_US: i64 = 300 * 365 * DAY_US;
 
 /// The accepted forms, for messages.
 pub(crate) const FORM: &str =
@@ -9,22 +11,10 @@ pub(crate) const FORM: &str =
 
 /// Microseconds; `None` if the text is not a duration, or is longer than 300 years.
 pub(crate) fn parse(text: &str) -> Option<i64> {
-    let duration = whole_days(text).or_else(|| humantime::parse_duration(text).ok())?;
+    let duration = duration::parse(text, Place::Query)?;
     i64::try_from(duration.as_micros())
         .ok()
         .filter(|micros| *micros <= LONGEST_US)
-}
-
-/// `2M` is 60 days and `1y` 365, where humantime has 30.44 and 365.25.
-fn whole_days(text: &str) -> Option<std::time::Duration> {
-    let (count, unit) = text.split_at(text.find(|digit: char| !digit.is_ascii_digit())?);
-    let days = match unit.trim() {
-        "M" | "month" | "months" => 30,
-        "y" | "yr" | "yrs" | "year" | "years" => 365,
-        _ => return None,
-    };
-    let seconds = count.parse::<u64>().ok()?.checked_mul(days * DAY_SECONDS)?;
-    Some(std::time::Duration::from_secs(seconds))
 }
 
 #[cfg(test)]

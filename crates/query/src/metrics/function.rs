@@ -17,7 +17,8 @@ use datafusion::optimizer::simplify_expressions::ExprSimplifier;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::PartitionStream;
 use futures::{FutureExt as _, TryStreamExt as _, stream};
-use watershed_promql::{Answer, NAME, Query, Series, Steps, Value, parse_duration};
+use watershed_documents::duration::prometheus_ms;
+use watershed_promql::{Answer, NAME, Query, Series, Steps, Value};
 use watershed_schema::arrow::data_type;
 use watershed_schema::{Kind, TenantId};
 use watershed_series::json;
@@ -124,10 +125,7 @@ fn step_ms(value: &ScalarValue) -> Result<i64> {
         ScalarValue::IntervalMonthDayNano(Some(step)) if step.months == 0 => {
             Some(i64::from(step.days) * DAY_MS + step.nanoseconds / 1_000_000)
         }
-        other => other
-            .try_as_str()
-            .flatten()
-            .and_then(|text| parse_duration(text).ok()),
+        other => other.try_as_str().flatten().and_then(prometheus_ms),
     };
     let wrong = || {
         plan_datafusion_err!(

@@ -1,5 +1,6 @@
 //! Writes the tree of a search as a SQL condition. A client's text becomes only literals.
 
+use watershed_documents::duration::{self, Place};
 use watershed_schema::conventions::LEVELS;
 use watershed_schema::sql::literal;
 use watershed_schema::{Column, Kind};
@@ -19,18 +20,15 @@ const TEXTS: [Column; 7] = [
     Column::HttpPath,
 ];
 
-type Units = &'static [(&'static str, f64)];
-const MILLISECONDS: Units = &[
-    ("ns", 1e-6),
-    ("us", 1e-3),
-    ("µs", 1e-3),
-    ("ms", 1.0),
-    ("s", 1e3),
-    ("m", 6e4),
-    ("min", 6e4),
-    ("h", 3.6e6),
-];
-const BYTES: Units = &[
+/// The units that a number may have.
+#[derive(Clone, Copy)]
+enum Units {
+    None,
+    Milliseconds,
+    Bytes,
+}
+
+const BYTES: &[(&str, f64)] = &[
     ("b", 1.0),
     ("kb", 1e3),
     ("mb", 1e6),
@@ -197,7 +195,7 @@ fn of_field(field: &Field, term: &Term<'_>) -> Result<String, Mistake> {
             let has = |text: &String| format!("json_has({column}, {path}, {})", literal(text));
             Ok(Vec::from_iter(spellings(&value).iter().map(has)).join(" OR "))
         }
-        Kind::Json | Kind::Payload if field.path.is_some() => match number(&value, &[]) {
+        Kind::Json | Kind::Payload if field.path.is_some() => match number(&value, Units::None) {
             Some(number) => Ok(format!("{} {operator} {number}", read("json_number"))),
             None => wrong("a number"),
         },
@@ -217,10 +215,13 @@ fn of_field(field: &Field, term: &Term<'_>) -> Result<String, Mistake> {
         Kind::Int | Kind::Int32 | Kind::Float => {
             match (number(&value, units(field.column)), units(field.column)) {
                 (Some(number), _) => Ok(format!("{column} {operator} {number}")),
-                (None, []) => wrong("a number"),
-                (None, units) => wrong(&format!(
+                (None, Units::None) => wrong("a number"),
+                (None, Units::Milliseconds) => {
+                    wrong("a number of milliseconds, or with units of time such as 1.5s or 1m30s")
+                }
+                (None, Units::Bytes) => wrong(&format!(
                     "a number, with one of the units {} or none",
-                    Vec::from_iter(units.iter().map(|unit| unit.0)).join(", ")
+                    Vec::from_iter(BYTES.iter().map(|unit| unit.0)).join(", ")
                 )),
             }
         }
@@ -267,11 +268,11 @@ fn units(column: &str) -> Units {
         || column.ends_with("_time")
         || ["vital_value", "snippet_ttfb"].contains(&column)
     {
-        MILLISECONDS
+        Units::Milliseconds
     } else if column.ends_with("_size") && column != Column::MsgBatchSize.name() {
-        BYTES
+        Units::Bytes
     } else {
-        &[]
+        Units::None
     }
 }
 
@@ -282,12 +283,20 @@ fn number(text: &str, units: Units) -> Option<String> {
     }
     let digits = text.trim_end_matches(char::is_alphabetic);
     let unit = text[digits.len()..].to_lowercase();
-    let factor = match unit.as_str() {
-        "" => 1.0,
-        _ => units.iter().find(|(name, _)| *name == unit)?.1,
+    let ms = |text: &str| Some(duration::parse(text, Place::Query)?.as_secs_f64() * 1e3);
+    // Units have no case here, so `1M` is a minute.
+    let factor = || match units {
+        _ if unit.is_empty() => Some(1.0),
+        Units::None => None,
+        Units::Milliseconds => ms(&format!("1{unit}")),
+        Units::Bytes => Some(BYTES.iter().find(|(name, _)| *name == unit)?.1),
+    };
+    let value = match (digits.parse::<f64>(), units) {
+        (Ok(count), _) => count * factor()?,
+        (Err(_), Units::Milliseconds) => ms(&text.to_lowercase())?,
+        (Err(_), _) => return None,
     };
     // Fifteen digits remove the error of the product, so that 1.1s is 1100.
-    let value = digits.parse::<f64>().ok()? * factor;
     let rounded = if unit.is_empty() {
         format!("{value:e}")
     } else {

@@ -5,8 +5,8 @@ use watershed_actors::ObjectError;
 use watershed_alerts::{
     Alert, Erased, Group, GroupState, Phase, Rule, RuleState, Silences, Source,
 };
+use watershed_documents::Span;
 use watershed_memory::request;
-use watershed_panels::Span;
 use watershed_schema::TenantId;
 use watershed_schema::proto::{self, ListRulesResponse, Object};
 
@@ -69,7 +69,7 @@ impl Service {
 impl Context {
     fn group(&self, stored: &Object, state: &GroupState) -> Result<proto::RuleGroup, Refusal> {
         let (group, mut rules): (Group, _) = (
-            watershed_panels::read(&stored.value).map_err(mistake)?,
+            watershed_documents::read(&stored.value).map_err(mistake)?,
             Vec::new(),
         );
         for rule in group.stored_rules() {

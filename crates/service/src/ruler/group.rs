@@ -248,7 +248,7 @@ impl Runner {
     fn compile(&mut self, stored: Option<&Object>) -> Result<(), String> {
         self.rules.clear();
         self.rule_memory.resize(0);
-        let group = stored.map(|one| watershed_panels::read::<Group>(&one.value));
+        let group = stored.map(|one| watershed_documents::read::<Group>(&one.value));
         let group = group
             .transpose()
             .map_err(|error| error.0)?

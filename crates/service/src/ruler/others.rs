@@ -65,7 +65,7 @@ async fn answer(service: Service, share: Share, request: Request) -> Option<Vec<
     let tenant = TenantId::new(&request.tenant).ok()?;
     let evaluator = Evaluator::new(&service, tenant, &share);
     let work = async move {
-        let group = watershed_panels::read::<Group>(&request.group).ok()?;
+        let group = watershed_documents::read::<Group>(&request.group).ok()?;
         let rules: Vec<_> = group.stored_rules().collect::<Result<_, _>>().ok()?;
         match &Vec::from_iter(&rules)[..] {
             [] => None,

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 use watershed_alerts::{Alert, EVENT_NAME, Erased, RuleState, SERIES_NAME, Transition};
-use watershed_panels::{Labels, rfc3339};
+use watershed_documents::rfc3339;
+use watershed_panels::Labels;
 use watershed_promql::{NAME, STALE_BITS};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 

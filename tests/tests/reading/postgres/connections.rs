@@ -66,6 +66,21 @@ async fn portals_stop_at_row_limits_and_are_bounded() {
     assert_eq!(response(connection, &[large(0), sync()]).await, "12Z");
 }
 
+#[tokio::test]
+async fn timeout_takes_every_spelling_of_a_duration() {
+    let node = Node::start(&[PG_ADDR]).await;
+    let connection = &mut log_in(&node).await;
+    for text in ["30000", "30s", "2 weeks", "1M", "1h30m", ".5MIN", "3 moons"] {
+        let set = query(&format!("SET statement_timeout = '{text}'"));
+        let response = response(connection, &[set]).await;
+        assert_eq!(
+            response.contains('('),
+            text == "3 moons",
+            "{text}: {response}"
+        );
+    }
+}
+
 /// A panic would end the node, which is built with fail points.
 #[tokio::test]
 async fn malformed_and_large_messages_are_refused() {

@@ -67,7 +67,7 @@ struct SilenceList {
 }
 
 fn text(file: &Document<RuleFile>) -> Result<String, Refusal> {
-    watershed_panels::text_of(&file.0).map_err(|error| Refusal::Invalid(error.0))
+    watershed_documents::text_of(&file.0).map_err(|error| Refusal::Invalid(error.0))
 }
 
 async fn list(

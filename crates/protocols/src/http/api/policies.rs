@@ -108,7 +108,7 @@ impl From<proto::StoredPolicy> for StoredPolicy {
 }
 
 fn request(which: ChangeOptions, file: &Document<Policy>) -> Result<PolicyRequest, Refusal> {
-    let file = watershed_panels::text_of(&file.0).map_err(|error| Refusal::Invalid(error.0))?;
+    let file = watershed_documents::text_of(&file.0).map_err(|error| Refusal::Invalid(error.0))?;
     Ok(PolicyRequest {
         file,
         defaults: which.defaults,

@@ -8,6 +8,7 @@ use base64::engine::general_purpose::STANDARD_NO_PAD;
 use chrono::{DateTime, Utc};
 use http::Uri;
 use serde_json::{Map, Value};
+use watershed_documents::duration::{self, Place};
 use watershed_service::spans::{Criteria, LIMIT_MAX, Span};
 use watershed_service::{Refusal, SpanScope};
 
@@ -70,8 +71,7 @@ impl Parameters {
     }
 
     fn duration(&self, name: &str) -> Result<Option<Duration>, Refusal> {
-        // Go also writes the Greek mu in place of the micro sign.
-        let parse = |text: &str| humantime::parse_duration(&text.replace(['µ', 'μ'], "u")).ok();
+        let parse = |text: &str| duration::parse(text, Place::Setting);
         let durations = self.parse(name, "a duration such as 1.5s or 100ms", parse)?;
         Ok(durations.first().copied().filter(|time| !time.is_zero()))
     }

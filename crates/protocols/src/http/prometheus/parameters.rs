@@ -5,7 +5,8 @@ use std::time::Duration;
 use axum::extract::{FromRequest, Request};
 use chrono::{DateTime, Utc};
 use http::header::CONTENT_TYPE;
-use watershed_promql::{Selectors, Steps, parse_duration};
+use watershed_documents::duration::prometheus_ms;
+use watershed_promql::{Selectors, Steps};
 use watershed_service::{Listing, PromQuery, Refusal, Service};
 
 use super::Failure;
@@ -117,7 +118,7 @@ impl Parameters {
     }
 
     fn duration(&self, name: &str) -> Result<Option<i64>, Refusal> {
-        let parse = |text: &str| parse_duration(text).ok().filter(|ms| *ms > 0);
+        let parse = |text: &str| prometheus_ms(text).filter(|ms| *ms > 0);
         self.parsed(
             name,
             "a duration of at least 1 ms, such as 30s or 0.5",

@@ -1,7 +1,7 @@
 //! Rules and alerts in the JSON of Prometheus.
 
 use serde_json::{Value, json};
-use watershed_panels::rfc3339;
+use watershed_documents::rfc3339;
 use watershed_schema::proto::{Alert, ListRulesResponse, RuleGroup, RuleStatus};
 
 fn seconds(ms: i64) -> f64 {

@@ -6,6 +6,7 @@ use futures::future::Either;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use watershed_client::Start;
+use watershed_documents::duration::{self, Place};
 use watershed_schema::proto;
 use watershed_streams::LiveRequest;
 
@@ -231,8 +232,12 @@ impl Query {
 }
 
 fn span(field: &str, text: Option<String>) -> Result<Option<Duration>, Refusal> {
-    let parse = |text: String| humantime::parse_duration(&text);
-    text.map(parse)
-        .transpose()
-        .map_err(|error| Refusal::Invalid(format!("{field}: {error}, for example 5s or 500ms")))
+    let parse = |text: String| {
+        duration::parse(&text, Place::Setting).ok_or_else(|| {
+            Refusal::Invalid(format!(
+                "{field}: \"{text:.40}\" is not a duration, for example 5s or 500ms"
+            ))
+        })
+    };
+    text.map(parse).transpose()
 }

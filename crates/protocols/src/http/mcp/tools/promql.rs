@@ -3,7 +3,8 @@
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
-use watershed_promql::{Steps, Value, parse_duration};
+use watershed_documents::duration::prometheus_ms;
+use watershed_promql::{Steps, Value};
 use watershed_series::json::QueryResult;
 use watershed_service::{PromQuery, Refusal};
 
@@ -39,7 +40,7 @@ impl Promql {
             (false, "") => return Ok(Steps::instant(times.to_ms)),
             (false, _) => return Err(invalid("needs a range; add since")),
             (true, "") => (length_ms / STEPS_DEFAULT).max(1),
-            (true, step) => (parse_duration(step).ok().filter(|ms| *ms > 0))
+            (true, step) => (prometheus_ms(step).filter(|ms| *ms > 0))
                 .ok_or_else(|| invalid("is not a duration such as 30s"))?,
         };
         let steps = length_ms / step_ms;

@@ -1,20 +1,22 @@
-//! Reads documents in YAML or JSON, and the values that all of them share.
+//! Reads documents in YAML or JSON, and the values that all of them share, such as durations.
 
-use std::borrow::Cow;
+pub mod duration;
+mod span;
+
 use std::fmt;
 use std::marker::PhantomData;
 
 use chrono::{DateTime, SecondsFormat};
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use schemars::{Schema, SchemaGenerator, json_schema};
 use serde::de::{DeserializeOwned, Error as _, IgnoredAny, SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde::{Deserialize, Deserializer};
 use serde_saphyr::budget::BudgetBreach;
+
+pub use span::Span;
 
 const BYTES_MAX: usize = 1 << 20;
 /// The texts of a YAML document, counting those of each alias again.
 const EXPANDED_BYTES_MAX: usize = 4 << 20;
-/// Ten years.
-const SPAN_MS_MAX: i64 = 3_660 * 86_400_000;
 
 /// A mistake in a document. The message starts with its place.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -170,58 +172,4 @@ pub fn bounded_list<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
 pub fn rfc3339(ms: i64) -> String {
     let time = DateTime::from_timestamp_millis(ms).unwrap_or_default();
     time.to_rfc3339_opts(SecondsFormat::AutoSi, true)
-}
-
-/// A duration in milliseconds, written as in Prometheus: `1h30m`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Span(pub i64);
-
-impl fmt::Display for Span {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let units = [
-            ("d", 86_400_000),
-            ("h", 3_600_000),
-            ("m", 60_000),
-            ("s", 1_000),
-        ];
-        let unit = units.into_iter().find(|(_, ms)| self.0 % ms == 0);
-        let (name, ms) = unit.unwrap_or(("ms", 1));
-        write!(out, "{}{name}", self.0 / ms)
-    }
-}
-
-impl JsonSchema for Span {
-    fn schema_name() -> Cow<'static, str> {
-        "Duration".into()
-    }
-
-    fn json_schema(_: &mut SchemaGenerator) -> Schema {
-        json_schema!({
-            "description": "A duration as in Prometheus, such as `30s` or `1h30m`, of at most ten years.",
-            "type": "string",
-            "examples": ["5m"],
-        })
-    }
-}
-
-impl Serialize for Span {
-    fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        to.collect_str(self)
-    }
-}
-
-impl<'de> Deserialize<'de> for Span {
-    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(from)?;
-        if ["0", "0ms", "0s", "0m", "0h", "0d", "0w"].contains(&text.as_str()) {
-            return Ok(Self(0));
-        }
-        let ms = watershed_promql::parse_duration(&text).ok();
-        let ms = ms.filter(|ms| (0..=SPAN_MS_MAX).contains(ms));
-        ms.map(Self).ok_or_else(|| {
-            D::Error::custom(format!(
-                "\"{text:.40}\" is not a duration such as 5m, of at most ten years"
-            ))
-        })
-    }
 }
