@@ -1,5 +1,6 @@
 //! Project rules that no linter knows: dependencies between crates and modules, the shape of files, and prose.
 
+mod boundaries;
 mod cycles;
 mod properties;
 mod prose;
@@ -336,11 +337,13 @@ const NOT_OURS: &[&str] = &["target", "node_modules"];
 
 /// Everything that breaks a rule, one line each.
 pub(crate) fn faults(root: &Path) -> anyhow::Result<Vec<String>> {
-    let mut faults = Vec::new();
+    let (mut faults, mut manifests) = (Vec::new(), BTreeMap::new());
     for layer in LAYERS {
         let manifest = fs::read_to_string(root.join("crates").join(layer.name).join("Cargo.toml"))?;
         faults.extend(manifest_faults(layer, &manifest));
+        manifests.insert(layer.name, manifest);
     }
+    faults.extend(boundaries::dependency_faults(&manifests));
     let mut sources = Vec::new();
     for file in text_files(root)? {
         let name = file.strip_prefix(root)?.display().to_string();
@@ -348,6 +351,7 @@ pub(crate) fn faults(root: &Path) -> anyhow::Result<Vec<String>> {
         if name.ends_with(".rs") {
             faults.extend(file_faults(&name, &text));
             faults.extend(properties::faults(&name, &text));
+            faults.extend(boundaries::file_faults(&name, &text));
         }
         if name != TERMS_FILE {
             faults.extend(prose::violations(root, &name, &text));

@@ -75,7 +75,7 @@ fn names(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// The names that follow `prefix` outside comments: `a` of `crate::a::b`, `a` and `c` of `crate::{a::b, c}`.
-fn first_segments<'a>(text: &'a str, prefix: &str) -> Vec<&'a str> {
+pub(super) fn first_segments<'a>(text: &'a str, prefix: &str) -> Vec<&'a str> {
     let mut found = Vec::new();
     for (at, _) in text.match_indices(prefix) {
         let line = text[..at].rsplit('\n').next().unwrap_or_default();
