@@ -21,9 +21,8 @@ from typing import Any
 
 from chdb import session
 from debugging import pairs
-from log_records import field
 from node import Node, print_report, serve
-from otlp import SETTINGS, ingest
+from otlp import SETTINGS, field, ingest
 
 DAY_S, DAYS, SERVICES, TRACE_SPANS, REQUEST_TRACES = 86_400, 7, 12, 4, 250
 # The number of values of each attribute. The spans of a trace share those of OF_TRACE.

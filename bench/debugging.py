@@ -19,9 +19,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
-from log_records import field
 from node import Node, print_report, serve
-from otlp import SETTINGS, send
+from otlp import SETTINGS, field, send
 
 HOUR_NS = 3600 * 10**9
 SERVICES, CHAIN, REQUEST_TRACES, TRACE_EVENTS = 30, 3, 500, 10

@@ -15,6 +15,15 @@ CONNECTIONS = 4
 SETTINGS = ["flush_interval=5s"]
 
 
+def field(number: int, value: bytes) -> bytes:
+    """A length-delimited field."""
+    head, length = [number << 3 | 2], len(value)
+    while length > 127:
+        head.append(length & 127 | 128)
+        length >>= 7
+    return bytes([*head, length]) + value
+
+
 def send(server: Server, path: str, bodies: Iterator[bytes]) -> None:
     lock = threading.Lock()
 

@@ -21,9 +21,8 @@ import grpc
 import psycopg
 from adbc_driver_flightsql import dbapi
 from debugging import HOUR_NS, REQUEST_TRACES, requests
-from log_records import field
 from node import Node, print_report, serve
-from otlp import send
+from otlp import field, send
 
 TRACE_SPANS = 7
 COLUMNS = "timestamp, trace_id, service_name, event_name, duration_ms, http_status"

@@ -21,9 +21,8 @@ from typing import Any
 
 from bucket import serve_bucket
 from debugging import NOUNS, SERVICES, pairs, requests
-from log_records import field
 from node import Node, print_report, serve
-from otlp import send
+from otlp import field, send
 
 WINDOW_S, INTERVAL_S, GROUP_RULES, METRICS, INSTANCES = 300, 60, 20, 100, 50
 # This many pairs of requests take an hour, at two a second.
