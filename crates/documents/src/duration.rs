@@ -1,8 +1,5 @@
 //! The parser of all durations outside a PromQL expression: `90s`, `1h30m`, `1.5 h`, `7days`, `2 weeks`.
 
-#[cfg(test)]
-mod tests;
-
 use std::time::Duration;
 
 const SECOND_NS: u128 = 1_000_000_000;

@@ -23,7 +23,7 @@ const OF_CLIENT: &[(&str, &[&str])] = &[
 const ONCE: &[(&str, &str, &str)] = &[
     (
         "humantime::parse_duration",
-        "documents/src/duration/tests.rs",
+        "documents/tests/durations.rs",
         "watershed_documents::duration",
     ),
     (

@@ -366,7 +366,7 @@ impl ShardMachine {
         let bytes = payload.len() as u64;
         state.ages.push(lsn, from..tail, bytes);
         state.backlog.add(bytes);
-        crate::priority::count_entry(tail.0 - from.0);
+        crate::common::priority::count_entry(tail.0 - from.0);
         true
     }
 

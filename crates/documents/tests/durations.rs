@@ -1,10 +1,9 @@
 //! The parser against those that releases have used, which define its spellings and their meanings.
 
-use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
-use watershed_test_support::seed;
+use std::time::Duration;
 
-use super::*;
+use proptest::prelude::*;
+use watershed_documents::duration::{Place, parse, prometheus_ms};
 
 const PLACES: [Place; 4] = [
     Place::Setting,
@@ -55,7 +54,7 @@ fn released(text: &str, place: Place) -> Option<Duration> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 4_000, rng_seed: RngSeed::Fixed(seed(1)), ..ProptestConfig::default() })]
+    #![proptest_config(watershed_test_seed::properties(1, 4_000))]
 
     #[test]
     fn released_spellings_work_everywhere_and_keep_their_meanings(
