@@ -4,6 +4,7 @@ mod boundaries;
 mod cycles;
 mod properties;
 mod prose;
+mod walks;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -97,14 +98,30 @@ const LAYERS: &[Layer] = &[
         &["iceberg", "iceberg-catalog-rest", "parquet", "object_store"],
     ),
     layer(
+        "execution",
+        &[
+            "schema",
+            "memory",
+            "lake",
+            "visitor",
+            "grouping",
+            "traces",
+            "promql",
+            "series",
+            "pgtypes",
+            "documents",
+            "work",
+        ],
+        &["datafusion", "object_store"],
+    ),
+    layer(
         "query",
         &[
             "schema",
             "memory",
             "lake",
             "catalog",
-            "visitor",
-            "grouping",
+            "execution",
             "traces",
             "promql",
             "series",
@@ -352,6 +369,7 @@ pub(crate) fn faults(root: &Path) -> anyhow::Result<Vec<String>> {
             faults.extend(file_faults(&name, &text));
             faults.extend(properties::faults(&name, &text));
             faults.extend(boundaries::file_faults(&name, &text));
+            faults.extend(walks::fault(&name, &text));
         }
         if name != TERMS_FILE {
             faults.extend(prose::violations(root, &name, &text));

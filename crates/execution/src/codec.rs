@@ -15,6 +15,8 @@ use datafusion_proto::physical_plan::PhysicalExtensionCodec;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::functions::checked_sum::CHECKED_SUM;
+use crate::functions::dates;
 use crate::functions::percentile::Percentile;
 use crate::functions::postgres::Call;
 use crate::functions::window_funnel::Form;
@@ -24,17 +26,15 @@ use crate::limits::bounded::Bounded;
 use crate::limits::bounded::window::OverWindow;
 use crate::persons::{HasPerson, Keys, LatestTraits, Links, PersonOf, latest_traits};
 use crate::plans::Plan;
-use crate::semantics::checked_sum::CHECKED_SUM;
-use crate::semantics::dates;
 use crate::upstream::window_frames::OverFrame;
 
-pub(crate) use input::Input;
+pub use input::Input;
 
-pub(crate) fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {
+pub fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {
     bincode::Options::serialize(bincode::options(), value).map_err(io::Error::other)
 }
 
-pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
+pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     bincode::Options::deserialize(bincode::options(), bytes).map_err(io::Error::other)
 }
 
@@ -73,15 +73,15 @@ enum Window {
 
 /// Encodes and decodes the functions of one operator, and the references to its inputs.
 #[derive(Clone, Debug)]
-pub(crate) struct Codec {
-    pub(crate) registry: &'static TaskContext,
+pub struct Codec {
+    pub registry: &'static TaskContext,
     /// Set by the first function that resolves persons.
-    pub(crate) links: Arc<OnceLock<Arc<Links>>>,
-    pub(crate) inputs: Vec<Plan>,
+    pub links: Arc<OnceLock<Arc<Links>>>,
+    pub inputs: Vec<Plan>,
 }
 
 impl Codec {
-    pub(crate) fn new(links: Option<Arc<Links>>) -> Self {
+    pub fn new(links: Option<Arc<Links>>) -> Self {
         Self {
             registry: crate::functions::registry(),
             links: Arc::new(links.map(OnceLock::from).unwrap_or_default()),

@@ -18,7 +18,7 @@ struct Encoded {
 }
 
 /// Encodes each row as an `Event` with all its columns; payload columns as JSON.
-pub(crate) fn of(tenant: &TenantId, rows: &RecordBatch) -> Result<Vec<Bytes>, QueryError> {
+pub fn of(tenant: &TenantId, rows: &RecordBatch) -> Result<Vec<Bytes>, QueryError> {
     if rows.num_rows() == 0 {
         return Ok(Vec::new());
     }

@@ -175,11 +175,11 @@ impl QueryError {
     }
 
     /// Whether planning again against a newer snapshot helps.
-    pub(crate) fn is_trimmed(&self) -> bool {
+    pub fn is_trimmed(&self) -> bool {
         matches!(self, Self::Hot(HotTierError::Trimmed { .. }))
     }
 
-    pub(crate) fn sql(message: impl Into<String>) -> Self {
+    pub fn sql(message: impl Into<String>) -> Self {
         Self::InvalidSql {
             message: message.into(),
         }
@@ -192,7 +192,7 @@ impl QueryError {
 }
 
 /// Refuses SQL that has more than `limit` of something.
-pub(crate) fn within(count: usize, limit: usize, what: &str) -> Result<(), QueryError> {
+pub fn within(count: usize, limit: usize, what: &str) -> Result<(), QueryError> {
     if count <= limit {
         return Ok(());
     }

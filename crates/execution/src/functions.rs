@@ -1,28 +1,29 @@
 //! SQL functions of our own, in every session of the engine.
 
-pub(crate) mod arena;
-pub(crate) mod calendar;
+pub mod arena;
+pub mod calendar;
+pub mod checked_sum;
 mod cohort_retention;
 mod constants;
 pub(crate) mod contains;
-pub(crate) mod duration;
+pub mod dates;
+pub mod duration;
 mod exact_sum;
 mod grouping;
 pub(crate) mod has_word;
 mod internal;
-pub(crate) mod json_case;
 mod json_get;
-pub(crate) mod json_syntax;
+pub mod json_syntax;
 pub(crate) mod pattern;
-pub(crate) mod percentile;
-pub(crate) mod postgres;
+pub mod percentile;
+pub mod postgres;
 mod power;
 mod single;
-pub(crate) mod spans;
+pub mod spans;
 pub(crate) mod time_bucket;
-pub(crate) mod value_counts;
+pub mod value_counts;
 mod visitor;
-pub(crate) mod window_funnel;
+pub mod window_funnel;
 
 use std::sync::{Arc, LazyLock};
 
@@ -32,18 +33,18 @@ use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
 use datafusion::prelude::SessionContext;
 
 pub use cohort_retention::{CohortRetention, CohortRule};
-pub(crate) use grouping::EXCEPTION_FINGERPRINT;
-pub(crate) use internal::{Internal, map_values};
-pub(crate) use spans::{SPAN_KIND, SPAN_WEIGHT};
-pub(crate) use visitor::{IS_CRAWLER, URL_HOST, URL_PARAMETER, URL_ROUTE, USER_AGENT};
-pub(crate) use watershed_pgtypes::zone;
+pub use grouping::EXCEPTION_FINGERPRINT;
+pub use internal::{Internal, map_values};
+pub use spans::{SPAN_KIND, SPAN_WEIGHT};
+use visitor::URL_PARAMETER;
+pub use visitor::{IS_CRAWLER, URL_HOST, URL_ROUTE, USER_AGENT};
+pub use watershed_pgtypes::zone;
 pub use window_funnel::WindowFunnel;
 
 /// Text of a value inside a JSON text.
-pub(crate) static JSON_GET: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| Arc::new(json_get::text()));
+pub static JSON_GET: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| Arc::new(json_get::text()));
 /// A number inside a JSON text; null for everything that is none.
-pub(crate) static JSON_NUMBER: LazyLock<Arc<ScalarUDF>> =
-    LazyLock::new(|| Arc::new(json_get::number()));
+pub static JSON_NUMBER: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| Arc::new(json_get::number()));
 /// The start of the calendar period that contains a time.
 pub static TIME_BUCKET: LazyLock<Arc<ScalarUDF>> =
     LazyLock::new(|| Arc::new(time_bucket::function()));
@@ -58,7 +59,7 @@ static COHORT_RETENTION: LazyLock<Arc<AggregateUDF>> =
 
 /// A session with DataFusion's functions and ours. It has no file formats: SQL cannot use them, and
 /// they enlarge the binary.
-pub(crate) fn session(state: SessionStateBuilder) -> SessionContext {
+pub fn session(state: SessionStateBuilder) -> SessionContext {
     let mut planners = SessionStateDefaults::default_expr_planners();
     planners.insert(0, Arc::new(json_syntax::JsonOperators));
     planners.push(Arc::new(power::Power));
@@ -73,7 +74,7 @@ pub(crate) fn session(state: SessionStateBuilder) -> SessionContext {
 }
 
 /// The functions that every node has. A session may have others.
-pub(crate) fn registry() -> &'static TaskContext {
+pub fn registry() -> &'static TaskContext {
     static REGISTRY: LazyLock<Arc<TaskContext>> =
         LazyLock::new(|| session(SessionStateBuilder::new()).task_ctx());
     &REGISTRY

@@ -17,13 +17,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt as _;
+use futures::future::BoxFuture;
 use tokio::time::Instant;
 use watershed_lake::{FileOfView, Freshness, Lake, LakeError, ShardRows, View};
 use watershed_schema::{Column, Seq};
 
 use crate::hot::lake_changed;
 use crate::limits::allowance::Allowances;
-use crate::{Engine, HotTier, QueryError};
+use crate::{HotTier, QueryError};
 use files::Reader;
 use gather::Gather;
 use kept::Kept;
@@ -57,102 +58,64 @@ struct Held {
     files: Vec<FileOfView>,
 }
 
-impl Engine {
-    /// Whether there is a lake to read from.
-    #[must_use]
-    pub fn has_lake(&self) -> bool {
-        self.lake.is_some()
-    }
-
-    /// Events `[wanted.from, wanted.to)` out of the lake, as far as it has them ([`History::end`]); `None` without a lake.
+impl History {
+    /// Events `[wanted.from, wanted.to)` out of the lake, as far as it has them ([`History::end`]).
     /// Where `any_of` names columns, events without one of the values may be left out.
-    ///
-    /// # Errors
-    /// [`QueryError::Lake`].
-    pub async fn history(
-        &self,
+    pub fn open(
+        lake: Arc<Lake>,
+        hot: Arc<dyn HotTier>,
+        allowances: Allowances,
         wanted: ShardRows,
         any_of: Vec<(Column, Vec<String>)>,
-    ) -> Result<Option<History>, QueryError> {
-        let Some(lake) = self.lake.clone() else {
-            return Ok(None);
-        };
-        let mut history = History {
-            lake,
-            hot: Arc::clone(&self.hot),
-            allowances: self.allowances.clone(),
-            wanted,
-            any_of,
-            held: None,
-            kept: None,
-            page: None,
-        };
-        let held = history.held().await?;
-        history.wanted.to = within(&held.pinned, &history.wanted);
-        Ok(Some(history))
+    ) -> BoxFuture<'static, Result<Self, QueryError>> {
+        Box::pin(async move {
+            let mut history = Self {
+                lake,
+                hot,
+                allowances,
+                wanted,
+                any_of,
+                held: None,
+                kept: None,
+                page: None,
+            };
+            let held = history.held().await?;
+            history.wanted.to = within(&held.pinned, &history.wanted);
+            Ok(history)
+        })
     }
 
     /// The lowest number of these events in the lake; `None` when it has none of them.
-    ///
-    /// # Errors
-    /// [`QueryError`].
-    pub async fn first_in_lake(&self, mut wanted: ShardRows) -> Result<Option<Seq>, QueryError> {
-        let Some(lake) = self.lake.clone() else {
-            return Ok(None);
-        };
-        let (pinned, files) = view(&lake, &*self.hot, &wanted).await?;
-        wanted.to = within(&pinned, &wanted);
-        let mut lowest = None;
-        for file in files {
-            if file.of_shard.from >= wanted.to {
-                break;
-            }
-            let reader = Reader {
-                pinned: &pinned.tables[file.table],
-                any_of: &[],
-            };
-            let mut rows = reader.numbers(&file.of_shard, &wanted)?;
-            while let Some(batch) = rows.next().await {
-                if let Some(seq) =
-                    files::lowest(&batch.map_err(|error| QueryError::of(error, 0))?, &wanted)?
-                {
-                    (lowest, wanted.to) = (Some(seq), seq);
+    pub fn first(
+        lake: Arc<Lake>,
+        hot: Arc<dyn HotTier>,
+        mut wanted: ShardRows,
+    ) -> BoxFuture<'static, Result<Option<Seq>, QueryError>> {
+        Box::pin(async move {
+            let (pinned, files) = view(&lake, &*hot, &wanted).await?;
+            wanted.to = within(&pinned, &wanted);
+            let mut lowest = None;
+            for file in files {
+                if file.of_shard.from >= wanted.to {
+                    break;
+                }
+                let reader = Reader {
+                    pinned: &pinned.tables[file.table],
+                    any_of: &[],
+                };
+                let mut rows = reader.numbers(&file.of_shard, &wanted)?;
+                while let Some(batch) = rows.next().await {
+                    if let Some(seq) =
+                        files::lowest(&batch.map_err(|error| QueryError::of(error, 0))?, &wanted)?
+                    {
+                        (lowest, wanted.to) = (Some(seq), seq);
+                    }
                 }
             }
-        }
-        Ok(lowest)
+            Ok(lowest)
+        })
     }
-}
 
-/// Snapshots with these events and with the changes that the shard's last read index reported, and their files.
-async fn view(
-    lake: &Lake,
-    hot: &dyn HotTier,
-    wanted: &ShardRows,
-) -> Result<(View, Vec<FileOfView>), LakeError> {
-    let freshness = Freshness {
-        since: lake_changed(hot, wanted.shard),
-        watermark: [(wanted.shard, wanted.to)].into(),
-    };
-    let pinned = lake.recent_view(&wanted.tenant, &freshness).await?;
-    let files = pinned.files_of_shard(wanted).await;
-    if files.is_err() {
-        lake.forget_tables();
-    }
-    Ok((pinned, files?))
-}
-
-/// The end of the snapshots.
-fn within(pinned: &View, wanted: &ShardRows) -> Seq {
-    let watermark = pinned
-        .watermark
-        .get(&wanted.shard)
-        .copied()
-        .unwrap_or(Seq::FIRST);
-    wanted.to.min(watermark).max(wanted.from)
-}
-
-impl History {
     /// The position after the last event that the lake has so far.
     #[must_use]
     pub fn end(&self) -> Seq {
@@ -163,23 +126,25 @@ impl History {
     ///
     /// # Errors
     /// [`QueryError`].
-    pub async fn next(&mut self) -> Result<Option<HistoryStep>, QueryError> {
-        if self.page.is_none() {
-            if self.wanted.from >= self.wanted.to {
-                return Ok(None);
+    pub fn next_step(&mut self) -> BoxFuture<'_, Result<Option<HistoryStep>, QueryError>> {
+        Box::pin(async move {
+            if self.page.is_none() {
+                if self.wanted.from >= self.wanted.to {
+                    return Ok(None);
+                }
+                self.page = Some(self.next_page().await?);
             }
-            self.page = Some(self.next_page().await?);
-        }
-        let page = self.page.as_mut().expect("invariant: it was just read");
-        let step = page.step(&self.wanted.tenant, self.wanted.from)?;
-        if page.is_over() {
-            self.page = None;
-        }
-        self.wanted.from = step.to;
-        if self.kept.as_ref().is_some_and(|kept| kept.to() <= step.to) {
-            self.kept = None;
-        }
-        Ok(Some(step))
+            let page = self.page.as_mut().expect("invariant: it was just read");
+            let step = page.step(&self.wanted.tenant, self.wanted.from)?;
+            if page.is_over() {
+                self.page = None;
+            }
+            self.wanted.from = step.to;
+            if self.kept.as_ref().is_some_and(|kept| kept.to() <= step.to) {
+                self.kept = None;
+            }
+            Ok(Some(step))
+        })
     }
 
     async fn next_page(&mut self) -> Result<Page, QueryError> {
@@ -249,4 +214,32 @@ impl History {
         self.held = Some(Arc::clone(&held));
         Ok(held)
     }
+}
+
+/// Snapshots with these events and with the changes that the shard's last read index reported, and their files.
+async fn view(
+    lake: &Lake,
+    hot: &dyn HotTier,
+    wanted: &ShardRows,
+) -> Result<(View, Vec<FileOfView>), LakeError> {
+    let freshness = Freshness {
+        since: lake_changed(hot, wanted.shard),
+        watermark: [(wanted.shard, wanted.to)].into(),
+    };
+    let pinned = lake.recent_view(&wanted.tenant, &freshness).await?;
+    let files = pinned.files_of_shard(wanted).await;
+    if files.is_err() {
+        lake.forget_tables();
+    }
+    Ok((pinned, files?))
+}
+
+/// The end of the snapshots.
+fn within(pinned: &View, wanted: &ShardRows) -> Seq {
+    let watermark = pinned
+        .watermark
+        .get(&wanted.shard)
+        .copied()
+        .unwrap_or(Seq::FIRST);
+    wanted.to.min(watermark).max(wanted.from)
 }

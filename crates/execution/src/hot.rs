@@ -142,9 +142,9 @@ impl HotRequest {
 /// Inclusive bounds of the timestamps of consecutive events.
 #[derive(Clone, Debug)]
 pub struct HotTimeBounds {
-    pub(crate) seqs: Range<Seq>,
-    pub(crate) min_us: i64,
-    pub(crate) max_us: i64,
+    pub seqs: Range<Seq>,
+    pub min_us: i64,
+    pub max_us: i64,
 }
 
 impl HotTimeBounds {
@@ -185,4 +185,4 @@ pub enum HotTierError {
 }
 
 /// Name of the pseudo-column that says where a row was read: `hot` or `lake`.
-pub(crate) const TIER: &str = "_tier";
+pub const TIER: &str = "_tier";

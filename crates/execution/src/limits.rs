@@ -1,8 +1,8 @@
 //! Bounds on the memory and the time that one statement can take, beyond what DataFusion counts.
 
-pub(crate) mod allowance;
-pub(crate) mod batch_size;
-pub(crate) mod bounded;
-pub(crate) mod checkpoint;
-pub(crate) mod conjunctions;
-pub(crate) mod expansion;
+pub mod allowance;
+pub mod batch_size;
+pub mod bounded;
+pub mod checkpoint;
+pub mod conjunctions;
+pub mod expansion;

@@ -18,7 +18,7 @@ const ONLY_TABLE: &str = "the only table is events, and DESCRIBE events lists it
 
 impl QueryError {
     /// An error that the client's `text` caused, with its position if that is known.
-    pub(crate) fn in_text(error: &DataFusionError, text: &str) -> Self {
+    pub fn in_text(error: &DataFusionError, text: &str) -> Self {
         let message = message(error, text);
         let span = error.diagnostic().and_then(|diagnostic| diagnostic.span);
         match span.filter(|_| !message.contains(" at Line: ")) {
@@ -35,7 +35,7 @@ impl QueryError {
     }
 
     /// Decides whether the statement `sql` or the node is at fault.
-    pub(crate) fn classify(error: &DataFusionError, memory_bytes: usize, sql: &str) -> Self {
+    pub fn classify(error: &DataFusionError, memory_bytes: usize, sql: &str) -> Self {
         if let Some(cause) = storage_failure(error) {
             return cause.to_unavailable().into();
         }
@@ -185,10 +185,7 @@ fn syntax(error: &ParserError, sql: &str) -> String {
 }
 
 /// The candidate that `name` is most likely a misspelling or a part of.
-pub(crate) fn closest<'a>(
-    name: &str,
-    candidates: impl Iterator<Item = &'a str>,
-) -> Option<&'a str> {
+pub fn closest<'a>(name: &str, candidates: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     if name.len() > 64 {
         return None;
     }

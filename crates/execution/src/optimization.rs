@@ -66,7 +66,7 @@ optimizations! {
     Distribution = "distribution",
 }
 
-pub(crate) const COUNT: usize = Optimization::ALL.len();
+pub const COUNT: usize = Optimization::ALL.len();
 
 /// A name that no optimization has.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -85,23 +85,23 @@ impl FromStr for Optimization {
 }
 
 /// The names, joined by commas.
-pub(crate) fn list(optimizations: &[Optimization]) -> String {
+pub fn list(optimizations: &[Optimization]) -> String {
     Vec::from_iter(optimizations.iter().map(|one| one.as_str())).join(", ")
 }
 
 /// The optimizations of an engine that are off, and the use of the others. Clones share the counts.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Switches {
-    pub(crate) is_off: [bool; COUNT],
+pub struct Switches {
+    pub is_off: [bool; COUNT],
     queries: Arc<[AtomicU64; COUNT]>,
 }
 
 impl Switches {
-    pub(crate) fn turn_off(&mut self, optimization: Optimization) {
+    pub fn turn_off(&mut self, optimization: Optimization) {
         self.is_off[optimization as usize] = true;
     }
 
-    pub(crate) fn is_on(&self, optimization: Optimization) -> bool {
+    pub fn is_on(&self, optimization: Optimization) -> bool {
         !self.is_off[optimization as usize]
     }
 
@@ -109,7 +109,7 @@ impl Switches {
         self.queries[optimization as usize].fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(crate) fn queries(&self, optimization: Optimization) -> u64 {
+    pub fn queries(&self, optimization: Optimization) -> u64 {
         self.queries[optimization as usize].load(Ordering::Relaxed)
     }
 }

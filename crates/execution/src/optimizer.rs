@@ -1,10 +1,10 @@
 //! Rules and operators that make a plan faster and keep its result.
 
-pub(crate) mod distinct;
-pub(crate) mod into_scans;
-pub(crate) mod operands;
+pub mod distinct;
+pub mod into_scans;
+pub mod operands;
 mod row_hashes;
-pub(crate) mod single_phase;
-pub(crate) mod substring;
+pub mod single_phase;
+pub mod substring;
 mod time_buckets;
-pub(crate) mod unused_columns;
+pub mod unused_columns;

@@ -18,13 +18,15 @@ use datafusion::logical_expr::{
     ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
 
-pub(crate) use cache::{Known, LinkCache};
-pub(crate) use links::{ID_BYTES_MAX, Links};
-pub(crate) use presence::{HasPerson, PersonPresence};
-pub(crate) use traits::{Keys, LatestTraits, latest_traits};
+pub use cache::{Known, LinkCache};
+pub use links::{ID_BYTES_MAX, Links};
+pub(crate) use presence::HasPerson;
+pub use presence::PersonPresence;
+pub(crate) use traits::LatestTraits;
+pub use traits::{Keys, latest_traits};
 
 /// The person of an `actor_id` and an `anonymous_id`.
-pub(crate) fn person_of(links: Arc<Links>) -> ScalarUDF {
+pub fn person_of(links: Arc<Links>) -> ScalarUDF {
     PersonOf(links).into()
 }
 

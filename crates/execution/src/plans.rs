@@ -12,10 +12,10 @@ use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use datafusion::physical_plan::union::{InterleaveExec, UnionExec};
 use datafusion::physical_plan::{ExecutionPlan, Partitioning, PlanProperties};
 
-pub(crate) type Plan = Arc<dyn ExecutionPlan>;
+pub type Plan = Arc<dyn ExecutionPlan>;
 
 /// The properties of rows that arrive in any order and in any partition.
-pub(crate) fn unordered(schema: SchemaRef, partitions: usize) -> Arc<PlanProperties> {
+pub fn unordered(schema: SchemaRef, partitions: usize) -> Arc<PlanProperties> {
     Arc::new(PlanProperties::new(
         EquivalenceProperties::new(schema),
         Partitioning::UnknownPartitioning(partitions),
@@ -29,16 +29,13 @@ pub(crate) fn is_union(node: &dyn ExecutionPlan) -> bool {
 }
 
 /// An unknown operator with several inputs counts as a join, which is the safe side for all callers.
-pub(crate) fn is_join(node: &dyn ExecutionPlan) -> bool {
+pub fn is_join(node: &dyn ExecutionPlan) -> bool {
     node.children().len() > 1
         && !(is_union(node) || node.is::<ScalarSubqueryExec>() || node.is::<RecursiveQueryExec>())
 }
 
 /// Follows a column down through filters and projections. Returns its producer and its index there.
-pub(crate) fn origin<'a>(
-    expr: &Expr,
-    mut input: &'a LogicalPlan,
-) -> Option<(&'a LogicalPlan, usize)> {
+pub fn origin<'a>(expr: &Expr, mut input: &'a LogicalPlan) -> Option<(&'a LogicalPlan, usize)> {
     let index = input
         .schema()
         .maybe_index_of_column(without_alias(expr).try_as_col()?)?;
@@ -53,7 +50,7 @@ pub(crate) fn origin<'a>(
     }
 }
 
-pub(crate) fn without_alias(mut expr: &Expr) -> &Expr {
+pub fn without_alias(mut expr: &Expr) -> &Expr {
     while let Expr::Alias(alias) = expr {
         expr = &alias.expr;
     }
@@ -61,12 +58,12 @@ pub(crate) fn without_alias(mut expr: &Expr) -> &Expr {
 }
 
 /// Replaces an expression by one that is built from it.
-pub(crate) fn replace(expr: &mut Expr, with: impl FnOnce(Expr) -> Expr) {
+pub fn replace(expr: &mut Expr, with: impl FnOnce(Expr) -> Expr) {
     *expr = with(std::mem::take(expr));
 }
 
 /// The value of a literal or parameter, before any cast.
-pub(crate) fn literal(expr: &Expr) -> Option<&ScalarValue> {
+pub fn literal(expr: &Expr) -> Option<&ScalarValue> {
     match expr {
         Expr::Literal(value, _) => Some(value),
         Expr::Cast(cast) => literal(&cast.expr),
@@ -75,7 +72,7 @@ pub(crate) fn literal(expr: &Expr) -> Option<&ScalarValue> {
 }
 
 /// The operands of a comparison; none for other expressions.
-pub(crate) fn compared(expr: &mut Expr) -> Vec<&mut Expr> {
+pub fn compared(expr: &mut Expr) -> Vec<&mut Expr> {
     use datafusion::logical_expr::Operator::{
         Eq, Gt, GtEq, IsDistinctFrom, IsNotDistinctFrom, Lt, LtEq, NotEq,
     };
@@ -109,7 +106,7 @@ pub(crate) fn regex_of(expr: &Expr) -> Option<&Expr> {
     }
 }
 
-pub(crate) fn is_regex(operator: Operator) -> bool {
+pub fn is_regex(operator: Operator) -> bool {
     use Operator::{RegexIMatch, RegexMatch, RegexNotIMatch, RegexNotMatch};
     matches!(
         operator,
@@ -118,7 +115,7 @@ pub(crate) fn is_regex(operator: Operator) -> bool {
 }
 
 /// Joins one or more terms, in order, into a tree of logarithmic depth.
-pub(crate) fn balanced<T>(mut terms: Vec<T>, join: &impl Fn(T, T) -> T) -> T {
+pub fn balanced<T>(mut terms: Vec<T>, join: &impl Fn(T, T) -> T) -> T {
     if terms.len() <= 1 {
         return terms.remove(0);
     }

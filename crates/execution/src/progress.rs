@@ -49,7 +49,7 @@ impl Progress {
     }
 
     /// Resets the counters for a new attempt.
-    pub(crate) fn begin(&self) {
+    pub fn begin(&self) {
         for part in self.parts() {
             part.planned.store(0, Ordering::Relaxed);
             part.read.store(0, Ordering::Relaxed);
@@ -57,13 +57,13 @@ impl Progress {
     }
 
     /// The hot events, lake events and files that were read since the last call.
-    pub(crate) fn take_reads(&self) -> [u64; 3] {
+    pub fn take_reads(&self) -> [u64; 3] {
         self.parts()
             .map(|part| part.read.swap(0, Ordering::Relaxed))
     }
 
     /// Adds the reads of another node.
-    pub(crate) fn add_reads(&self, reads: [u64; 3]) {
+    pub fn add_reads(&self, reads: [u64; 3]) {
         for (part, read) in self.parts().into_iter().zip(reads) {
             part.read.fetch_add(read, Ordering::Relaxed);
         }

@@ -7,16 +7,15 @@
 //! A query that needs more memory than it may use starts again, with spill files on [`disk`].
 
 pub(crate) mod counted;
-pub(crate) mod disk;
-pub(crate) mod pool;
+pub mod disk;
+pub mod pool;
 mod priority;
 mod scope;
-pub(crate) mod threads;
-pub(crate) mod width;
+pub mod threads;
+pub mod width;
 
-pub use scope::Attempts;
-pub(crate) use scope::{
-    BATCH_BYTES_MAX, BATCH_ROWS_MAX, Overflow, Scope, TRIMMED_ATTEMPTS, applies, check_cancelled,
-    is_on,
+pub use scope::{
+    Attempts, BATCH_ROWS_MAX, Overflow, Placement, Scope, applies, check_cancelled, is_on,
 };
-pub(crate) use threads::cores;
+pub(crate) use scope::{BATCH_BYTES_MAX, TRIMMED_ATTEMPTS};
+pub use threads::cores;

@@ -57,14 +57,14 @@ impl<T> Drop for Cached<T> {
 type Entry = Arc<dyn Any + Send + Sync>;
 
 #[derive(Debug)]
-pub(crate) struct SeriesCache {
+pub struct SeriesCache {
     pub(crate) settings: MetricSettings,
     total_bytes: Arc<AtomicUsize>,
     entries: Mutex<LruCache<(TenantId, u128), Entry>>,
 }
 
 impl SeriesCache {
-    pub(crate) fn new(settings: MetricSettings) -> Self {
+    pub fn new(settings: MetricSettings) -> Self {
         Self {
             settings,
             total_bytes: Arc::default(),

@@ -12,10 +12,10 @@
 mod chunks;
 mod distinct;
 mod given;
-pub(crate) mod partial;
-pub(crate) mod parts;
+pub mod partial;
+pub mod parts;
 mod pieces;
-pub(crate) mod sort;
+pub mod sort;
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ use datafusion::physical_plan::ExecutionPlan;
 
 use crate::runtime::Scope;
 
-pub(crate) use distinct::DistinctAsGroups;
+pub use distinct::DistinctAsGroups;
 
 type Plan = Arc<dyn ExecutionPlan>;
 
@@ -39,7 +39,7 @@ const BATCH_ROW_BYTES: usize = 4 << 10;
 const PROBE_ROWS: usize = 16_384;
 
 /// Sets the options for a query that spills and may hold `memory_bytes`.
-pub(crate) fn configure(options: &mut ConfigOptions, memory_bytes: usize) {
+pub fn configure(options: &mut ConfigOptions, memory_bytes: usize) {
     let execution = &mut options.execution;
     execution.target_partitions =
         (memory_bytes / THREAD_BYTES_MIN).clamp(1, execution.target_partitions);
@@ -50,7 +50,7 @@ pub(crate) fn configure(options: &mut ConfigOptions, memory_bytes: usize) {
 
 /// The two places of spilling among the physical rules.
 #[derive(Debug)]
-pub(crate) enum Spill {
+pub enum Spill {
     /// Before partitions and orders are assigned: parts provide both themselves.
     Keys,
     /// After all other rules, which add and change sorts.

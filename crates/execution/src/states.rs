@@ -37,11 +37,11 @@ use crate::runtime::{self, Scope};
 use crate::scan::lake::portable::LakeScan;
 use recipe::{Recipe, Step};
 
-pub(crate) use gather::Gather;
-pub(crate) use in_use::{InUse, Use};
+pub use gather::Gather;
+pub use in_use::{InUse, Use};
 
 /// Lets the partial aggregates of a finished plan take their rows of the lake from the cache.
-pub(crate) fn apply(plan: Plan, context: &TaskContext, in_use: Option<&InUse>) -> Result<Plan> {
+pub fn apply(plan: Plan, context: &TaskContext, in_use: Option<&InUse>) -> Result<Plan> {
     if Scope::current().is_spilling() || !runtime::is_on(Optimization::CachedStates) {
         return Ok(plan);
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::TryStreamExt as _;
+use futures::future::BoxFuture;
 use tokio::time::sleep;
 use watershed_memory::Purpose;
 
@@ -21,23 +22,27 @@ const PAUSE_FACTOR: u32 = 9;
 
 impl Engine {
     /// Keeps the states of the aggregates that are in use ready for their next request.
-    pub async fn keep_states_ready(&self) -> Infallible {
-        loop {
-            sleep(INTERVAL).await;
-            self.compute_states_ahead(3 * INTERVAL).await;
-        }
+    pub fn keep_states_ready(&self) -> BoxFuture<'_, Infallible> {
+        Box::pin(async move {
+            loop {
+                sleep(INTERVAL).await;
+                self.compute_states_ahead(3 * INTERVAL).await;
+            }
+        })
     }
 
     /// One round of that, for the aggregates that were not used within `idle`.
-    pub async fn compute_states_ahead(&self, idle: Duration) {
-        for one in self.in_use.waiting(idle) {
-            let (start, engine) = (Instant::now(), self.clone());
-            let work = async move { engine.compute_ahead(&one).await };
-            if let Err(error) = self.spawn(Purpose::Query, DEADLINE, work).result().await {
-                tracing::debug!(%error, "states were not computed ahead");
+    pub fn compute_states_ahead(&self, idle: Duration) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            for one in self.in_use.waiting(idle) {
+                let (start, engine) = (Instant::now(), self.clone());
+                let work = async move { engine.compute_ahead(&one).await };
+                if let Err(error) = self.spawn(Purpose::Query, DEADLINE, work).result().await {
+                    tracing::debug!(%error, "states were not computed ahead");
+                }
+                sleep(start.elapsed() * PAUSE_FACTOR).await;
             }
-            sleep(start.elapsed() * PAUSE_FACTOR).await;
-        }
+        })
     }
 
     async fn compute_ahead(&self, one: &Use) -> Result<(), QueryError> {

@@ -1,14 +1,13 @@
 //! SQL over the hot tier and the lake as one table.
 //!
-//! Each module uses only those that are listed after it:
+//! This crate works once for each statement or batch, so it is compiled for size. The work on rows is
+//! in `watershed-execution`. Each module uses only those that are listed after it:
 //!
 //! * requests: `analysis`, `live`, `condition`, `history`, `lookup`, `sql`, `metrics`, `computed`,
-//!   `persons`, `search`, `distributed`, `engine`
-//! * planning: `postgres`, `session`, `spill`, `optimizer`, `scan`
-//! * changes to DataFusion: `limits`, `upstream` (its defects), `semantics` (our rules),
-//!   `search_text`, `messages`, `functions`
-//! * shared by all: `runtime`, `plans`, `encode`, `error`, `optimization`, `progress`, `hot`,
-//!   `nodes`, `series_cache`, `frame`
+//!   `search`, `distributed`, `engine`
+//! * planning: `postgres`, `session`
+//! * changes to DataFusion: `upstream` (its defects), `semantics` (our rules), `search_text`
+//! * shared by all: `walk`, `nodes`, and the modules of `watershed-execution`
 //!
 //! Hot rows come through the [`HotTier`] trait; this crate does not know where they are stored.
 //!
@@ -18,41 +17,29 @@
 
 mod ahead;
 pub mod analysis;
-mod codec;
 mod computed;
 mod condition;
 mod distributed;
-mod encode;
 mod engine;
-mod error;
-mod frame;
-mod functions;
 mod history;
-mod hot;
-mod limits;
 mod live;
 mod lookup;
-mod messages;
 mod metrics;
 mod nodes;
-mod optimization;
-mod optimizer;
-mod persons;
-mod plans;
 pub mod postgres;
-mod progress;
-mod runtime;
-mod scan;
 mod search;
 mod search_text;
 mod semantics;
-mod series_cache;
 mod session;
-mod spill;
 mod sql;
-mod states;
 mod upstream;
 mod usage;
+mod walk;
+
+use watershed_execution::{
+    codec, encode, error, frame, functions, hot, limits, messages, optimization, optimizer,
+    persons, plans, progress, runtime, scan, series_cache, spill, states,
+};
 
 pub use analysis::json_paths::JsonPathsRequest;
 pub use analysis::range::time_bounds;
@@ -61,13 +48,11 @@ pub use engine::{Engine, Limits};
 pub use error::{ErrorKind, QueryError, SearchIncomplete};
 pub use frame::Frame;
 pub use functions::function_names;
-pub use history::{History, HistoryStep};
 pub use hot::{
     Archived, HotHead, HotPage, HotRange, HotRequest, HotTier, HotTierError, HotTimeBounds,
 };
 pub use live::{LiveLimits, LiveQuery, Windows};
 pub use lookup::Lookup;
-pub use metrics::{Charged, Listing, PromQuery};
 pub use nodes::{Connection, DistributionCounts, DistributionSettings, Duplex, Errand, Nodes};
 pub use optimization::{Optimization, UnknownOptimization};
 pub use progress::Progress;
@@ -81,3 +66,5 @@ pub use search_text::{
 pub use series_cache::MetricSettings;
 pub use sql::{Description, Encoder, Param, ParquetWriter, Rows, SqlQuery};
 pub use usage::UsageSource;
+pub use watershed_execution::history::{History, HistoryStep};
+pub use watershed_execution::metrics::{Charged, Listing, PromQuery};

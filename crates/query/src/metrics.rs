@@ -1,75 +1,29 @@
-//! PromQL over both tiers (`docs/metrics.md`). Rows are read directly, without a plan.
-//!
-//! A [`source`] is a file or a hot batch. Its cached index has the rows of each metric ([`groups`])
-//! and of each series ([`index`]). [`reader`] finds the rows that a selector needs, [`load`] makes series of
-//! them, and [`listing`] answers from the indexes. [`spans`] has the series that are computed.
+//! The PromQL requests of the engine. `execution::metrics` reads their rows.
 
-mod columns;
-mod evaluate;
 pub(crate) mod function;
-mod groups;
-mod index;
-mod listing;
-mod load;
-mod reader;
-mod source;
-mod spans;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use datafusion::execution::memory_pool::MemoryReservation;
-use futures::FutureExt as _;
+use datafusion::execution::SendableRecordBatchStream;
+use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
+use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use futures::future::BoxFuture;
-use watershed_promql::{Answer, Labels, Matcher, Steps};
+use watershed_execution::metrics::{
+    Backend, Listing, Pending, PromQuery, Reader, Statements, evaluate, listing,
+};
+use watershed_promql::{Answer, Labels};
 use watershed_schema::TenantId;
 use watershed_series::{Cardinality, Exemplars, Metadata};
 
+use crate::computed::Needs;
+use crate::plans::Plan;
+use crate::runtime::cores;
 use crate::runtime::pool::QueryPool;
+use crate::scan::events::Events;
+use crate::session::{self, Executable};
 use crate::{Engine, QueryError};
-use reader::Reader;
-
-/// A PromQL query to run.
-#[derive(Clone, Debug)]
-pub struct PromQuery {
-    /// The expression.
-    pub text: String,
-    /// The times at which it is evaluated.
-    pub steps: Steps,
-    /// The longest distance to the sample that a selector takes; five minutes by default.
-    pub lookback_ms: Option<i64>,
-    /// A deadline that is shorter than the engine's.
-    pub deadline: Option<Duration>,
-}
-
-/// The series that a request for names, labels or descriptions is about.
-#[derive(Clone, Debug)]
-pub struct Listing {
-    /// A series must satisfy all matchers of one selector. Without selectors, all series do.
-    pub selectors: Vec<Vec<Matcher>>,
-    /// The first millisecond.
-    pub from_ms: i64,
-    /// The last millisecond.
-    pub to_ms: i64,
-}
-
-/// A result that counts against the memory budget until it is dropped.
-#[derive(Debug)]
-pub struct Charged<T> {
-    /// The result.
-    pub value: T,
-    _memory: MemoryReservation,
-}
-
-impl<T> Charged<T> {
-    /// The result. A closure that calls this owns the memory too.
-    pub fn get(&self) -> &T {
-        &self.value
-    }
-}
-
-type Pending<T> = BoxFuture<'static, Result<Charged<T>, QueryError>>;
 
 impl Engine {
     /// Evaluates PromQL.
@@ -77,23 +31,19 @@ impl Engine {
         let mut engine = self.clone();
         engine.limits.deadline =
             (query.deadline.unwrap_or(Duration::MAX)).min(self.limits.deadline);
-        engine.read_metrics(tenant, move |reader| {
-            evaluate::run(reader, query.clone()).boxed()
-        })
+        engine.read_metrics(tenant, move |reader| evaluate::run(reader, query.clone()))
     }
 
     /// The exemplars of the series that the query selects between its first and its last step.
     pub fn exemplars(&self, tenant: &TenantId, query: PromQuery) -> Pending<Exemplars> {
         self.read_metrics(tenant, move |reader| {
-            evaluate::exemplars(reader, query.clone()).boxed()
+            evaluate::exemplars(reader, query.clone())
         })
     }
 
     /// The labels of series.
     pub fn series(&self, tenant: &TenantId, of: Listing) -> Pending<BTreeSet<Labels>> {
-        self.read_metrics(tenant, move |reader| {
-            listing::series(reader, of.clone()).boxed()
-        })
+        self.read_metrics(tenant, move |reader| listing::series(reader, of.clone()))
     }
 
     /// The values of a label, or without one the names of labels.
@@ -104,7 +54,7 @@ impl Engine {
         label: Option<String>,
     ) -> Pending<BTreeSet<String>> {
         self.read_metrics(tenant, move |reader| {
-            listing::labels(reader, of.clone(), label.clone()).boxed()
+            listing::labels(reader, of.clone(), label.clone())
         })
     }
 
@@ -114,9 +64,7 @@ impl Engine {
         tenant: &TenantId,
         of: Listing,
     ) -> Pending<BTreeMap<String, BTreeSet<Metadata>>> {
-        self.read_metrics(tenant, move |reader| {
-            listing::metadata(reader, of.clone()).boxed()
-        })
+        self.read_metrics(tenant, move |reader| listing::metadata(reader, of.clone()))
     }
 
     /// The `limit` metrics and labels with the most series.
@@ -127,7 +75,7 @@ impl Engine {
         limit: usize,
     ) -> Pending<Cardinality> {
         self.read_metrics(tenant, move |reader| {
-            listing::cardinality(reader, of.clone(), limit).boxed()
+            listing::cardinality(reader, of.clone(), limit)
         })
     }
 
@@ -139,7 +87,48 @@ impl Engine {
         let tenant = tenant.clone();
         self.run_query(|engine| async move {
             let pool = Arc::new(QueryPool::new(engine.limits.memory_bytes));
-            Reader::run(engine, tenant, pool, read).await
+            Reader::run(engine.backend(), tenant, pool, read).await
+        })
+    }
+
+    fn backend(self) -> Backend {
+        Backend {
+            hot: Arc::clone(&self.hot),
+            lake: self.lake.clone(),
+            series_cache: Arc::clone(&self.series_cache),
+            frame: self.frame.clone(),
+            memory_bytes: self.limits.memory_bytes,
+            statements: Arc::new(self),
+        }
+    }
+}
+
+impl Statements for Engine {
+    fn start<'a>(
+        &'a self,
+        events: Arc<Events>,
+        sql: &'a str,
+        adds_up: bool,
+    ) -> BoxFuture<'a, Result<SendableRecordBatchStream, QueryError>> {
+        Box::pin(async move {
+            let memory_bytes = self.limits.memory_bytes;
+            let failed = |error| QueryError::of(error, memory_bytes);
+            let session = session::for_queries(memory_bytes, cores()).map_err(failed)?;
+            let (tenant, needs) = (events.tenant.clone(), Needs::of(sql));
+            let events = session.read_table(events).map_err(failed)?;
+            let events = Box::pin(self.with_computed(&tenant, &needs, events)).await?;
+            (session.register_table("events", events.into_view())).map_err(failed)?;
+            let query = Box::pin(session.sql(sql)).await.map_err(failed)?;
+            let mut query = Executable::of(query).await.map_err(failed)?;
+            let is_partial = |node: &Plan| {
+                (node.downcast_ref::<AggregateExec>())
+                    .is_some_and(|it| *it.mode() == AggregateMode::Partial)
+            };
+            let mut nodes = std::iter::successors(Some(&query.plan), |node| node.children().pop());
+            if let Some(partial) = nodes.find(|node| adds_up && is_partial(node)) {
+                query.plan = Arc::new(CoalescePartitionsExec::new(Arc::clone(partial)));
+            }
+            self.execute_here(query).map_err(failed)
         })
     }
 }

@@ -1,7 +1,5 @@
 //! Our rules for numbers, times and ids, where DataFusion has others. `docs/sql.md` lists them.
 
-pub(crate) mod checked_sum;
-pub(crate) mod dates;
 pub(crate) mod ids;
 pub(crate) mod numbers;
 pub(crate) mod text_numbers;

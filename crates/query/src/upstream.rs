@@ -19,9 +19,9 @@ pub(crate) mod ordered_subqueries;
 pub(crate) mod regexes;
 pub(crate) mod similar_to;
 pub(crate) mod top_groups;
-pub(crate) mod unions;
 pub(crate) mod unique_keys;
-pub(crate) mod window_frames;
+
+pub(crate) use watershed_execution::upstream::window_frames;
 
 #[cfg(test)]
 mod tests;

@@ -88,7 +88,7 @@ impl LakeReader {
             to,
             from_us: None,
         };
-        let history = Box::pin(self.engine.history(rows, self.any_of.clone())).await?;
+        let history = self.engine.history(rows, self.any_of.clone()).await?;
         self.reading = Some(Box::new(Reading {
             shard,
             from,
@@ -131,7 +131,7 @@ impl LakeReader {
             reading.read = None;
             if let Some(mut history) = reading.history.take() {
                 // A stream that is not polled must not keep its turn at the lake from the others.
-                let task = tokio::spawn(async move { (Box::pin(history.next()).await, history) });
+                let task = tokio::spawn(async move { (history.next_step().await, history) });
                 let (read, history) = AbortOnDropHandle::new(task)
                     .await
                     .map_err(|error| StreamError::Unavailable(error.to_string()))?;

@@ -74,7 +74,7 @@ impl Wanted {
         }
         let wanted = Arc::clone(self);
         let step = engine.run_stream_step(async move { wanted.found(shard, range, blocks) });
-        Box::pin(step).await.map_err(refusal)
+        step.await.map_err(refusal)
     }
 
     fn found(

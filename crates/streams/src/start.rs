@@ -97,8 +97,7 @@ impl Starts<'_> {
                         to,
                         from_us: Some(from_us),
                     };
-                    let engine = self.engine.clone();
-                    let search = Box::pin(async move { engine.first_in_lake(trimmed).await });
+                    let search = self.engine.first_in_lake(trimmed);
                     if let Some(seq) = pages.limited(false, search).await?? {
                         return Ok(seq);
                     }

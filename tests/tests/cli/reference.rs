@@ -127,6 +127,7 @@ fn metrics_page_is_current_and_complete() {
         "crates/storage/src",
         "crates/streams/src",
         "crates/query/src",
+        "crates/execution/src",
         "crates/actors/src",
         "crates/supervision/src",
         "crates/lake/src/cache.rs",

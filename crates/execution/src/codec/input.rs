@@ -11,9 +11,9 @@ use crate::plans::Plan;
 
 /// A numbered input of an operator or of a stage. It cannot run.
 #[derive(Debug)]
-pub(crate) struct Input {
-    pub(crate) number: usize,
-    pub(crate) properties: Arc<PlanProperties>,
+pub struct Input {
+    pub number: usize,
+    pub properties: Arc<PlanProperties>,
 }
 
 impl DisplayAs for Input {

@@ -17,7 +17,7 @@ use datafusion::logical_expr::{
 const WIDE: DataType = DataType::Decimal128(38, 0);
 
 /// Replaces `sum` of integers.
-pub(crate) static CHECKED_SUM: LazyLock<Arc<AggregateUDF>> =
+pub static CHECKED_SUM: LazyLock<Arc<AggregateUDF>> =
     LazyLock::new(|| Arc::new(CheckedSum::default().into()));
 
 #[derive(Debug, Default, PartialEq, Eq, Hash)]

@@ -23,7 +23,7 @@ static SIGNATURE: LazyLock<Signature> =
     LazyLock::new(|| Signature::user_defined(Volatility::Immutable));
 
 /// Our version of the DataFusion function with this name.
-pub(crate) fn replacement(name: &str) -> Option<Arc<ScalarUDF>> {
+pub fn replacement(name: &str) -> Option<Arc<ScalarUDF>> {
     if name == ToChar.name() {
         return Some(Arc::new(ToChar.into()));
     }

@@ -6,11 +6,10 @@ use watershed_schema::DAY_US;
 const LONGEST_US: i64 = 300 * 365 * DAY_US;
 
 /// The accepted forms, for messages.
-pub(crate) const FORM: &str =
-    "numbers with units, for example 90s, 1h 30m, 7d or 2 weeks; at most 300y";
+pub const FORM: &str = "numbers with units, for example 90s, 1h 30m, 7d or 2 weeks; at most 300y";
 
 /// Microseconds; `None` if the text is not a duration, or is longer than 300 years.
-pub(crate) fn parse(text: &str) -> Option<i64> {
+pub fn parse(text: &str) -> Option<i64> {
     let duration = duration::parse(text, Place::Query)?;
     i64::try_from(duration.as_micros())
         .ok()

@@ -8,7 +8,7 @@ use datafusion::logical_expr::{ColumnarValue, ScalarUDF, Volatility, create_udf}
 use watershed_grouping::{culprit, fingerprint, former_fingerprint, write_template};
 
 /// Takes the type, the message and the stack trace.
-pub(crate) static EXCEPTION_FINGERPRINT: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
+pub static EXCEPTION_FINGERPRINT: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
     function("exception_fingerprint", |[kind, message, stack], out| {
         out.extend(fingerprint(kind, message, stack));
         !out.is_empty()

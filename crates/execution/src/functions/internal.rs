@@ -24,7 +24,7 @@ static SIGNATURE: LazyLock<Signature> =
     LazyLock::new(|| Signature::variadic_any(Volatility::Immutable));
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
-pub(crate) enum Internal {
+pub enum Internal {
     /// Its argument, which the optimizer cannot combine with the expression around it.
     Opaque,
     /// Its argument as an array, even if it is the same in all rows of a batch.
@@ -68,11 +68,11 @@ mod by_name {
 }
 
 impl Internal {
-    pub(crate) fn call(self, args: Vec<Expr>) -> Expr {
+    pub fn call(self, args: Vec<Expr>) -> Expr {
         ScalarUDF::from(self).call(args)
     }
 
-    pub(crate) fn of(self, argument: Expr) -> Expr {
+    pub fn of(self, argument: Expr) -> Expr {
         self.call(vec![argument])
     }
 }
@@ -195,7 +195,7 @@ impl ScalarUDFImpl for Internal {
 }
 
 /// Applies a function of arrays; a constant stays a constant.
-pub(crate) fn map_values(
+pub fn map_values(
     values: &ColumnarValue,
     function: impl FnOnce(&ArrayRef) -> Result<ArrayRef>,
 ) -> Result<ColumnarValue> {

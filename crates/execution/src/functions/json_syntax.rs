@@ -20,6 +20,9 @@ use datafusion::sql::sqlparser::ast::BinaryOperator;
 use super::JSON_GET;
 use super::internal::map_values;
 
+/// The computed columns that hold JSON.
+pub const COMPUTED_JSON: [&str; 2] = ["person", "group"];
+
 pub(super) static JSON_EXTRACT: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
     Arc::new(
         ScalarUDF::from(JsonExtract::Exact)

@@ -18,14 +18,14 @@ static SIGNATURE: LazyLock<Signature> =
     LazyLock::new(|| Signature::variadic_any(Volatility::Immutable));
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
-pub(crate) struct Call {
-    pub(crate) function: Function,
+pub struct Call {
+    pub function: Function,
     zone: TimeZone,
     name: String,
 }
 
 impl Call {
-    pub(crate) fn new(function: Function, zone: TimeZone) -> Self {
+    pub fn new(function: Function, zone: TimeZone) -> Self {
         let name = match function.name() {
             "::" => format!("{PREFIX}{}", function.result().name()),
             name => format!("{PREFIX}{name}"),
@@ -38,7 +38,7 @@ impl Call {
     }
 
     /// The function that an expression calls, and its arguments.
-    pub(crate) fn of(expr: &Expr) -> Option<(Function, &[Expr])> {
+    pub fn of(expr: &Expr) -> Option<(Function, &[Expr])> {
         let Expr::ScalarFunction(call) = expr else {
             return None;
         };
@@ -48,11 +48,11 @@ impl Call {
         ))
     }
 
-    pub(crate) fn with(self, arguments: Vec<Expr>) -> Expr {
+    pub fn with(self, arguments: Vec<Expr>) -> Expr {
         ScalarUDF::from(self).call(arguments)
     }
 
-    pub(crate) fn compute(&self, arguments: &[ColumnarValue]) -> Result<ColumnarValue> {
+    pub fn compute(&self, arguments: &[ColumnarValue]) -> Result<ColumnarValue> {
         let arrays = arguments.iter().map(|values| match values {
             ColumnarValue::Array(values) => Ok(std::sync::Arc::clone(values)),
             ColumnarValue::Scalar(value) => value.to_array(),

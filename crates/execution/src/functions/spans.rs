@@ -16,14 +16,14 @@ use watershed_traces::{Bins, Requests, Tallies, span_kind, span_weight};
 use super::map_values;
 
 /// OTLP's numbers of the kinds of spans. A receiver may read an unspecified one as internal.
-pub(crate) const SERVER: i64 = 2;
-pub(crate) const CLIENT: i64 = 3;
-pub(crate) const PRODUCER: i64 = 4;
-pub(crate) const CONSUMER: i64 = 5;
+pub const SERVER: i64 = 2;
+pub const CLIENT: i64 = 3;
+pub const PRODUCER: i64 = 4;
+pub const CONSUMER: i64 = 5;
 
 /// Takes a span's kind, and the results for a consumer and for an internal span. None of them is
 /// null. `CASE` would copy the rows of each branch, at several times the cost.
-pub(crate) static IS_REQUEST: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
+pub static IS_REQUEST: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
     let invoke = |arguments: &[ColumnarValue]| {
         let columns = ColumnarValue::values_to_arrays(arguments)?;
         let kinds = columns[0].as_primitive::<Int64Type>();
@@ -48,14 +48,14 @@ pub(crate) static IS_REQUEST: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
     ))
 });
 /// OTLP's number of the kind in a span's `data`.
-pub(crate) static SPAN_KIND: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
+pub static SPAN_KIND: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
     of_data("_span_kind", Int64, |data| {
         let kinds = texts(data).map(|data| i64::from(span_kind(data)));
         Arc::new(Int64Array::from_iter_values(kinds))
     })
 });
 /// The number of spans that the one with this `data` represents.
-pub(crate) static SPAN_WEIGHT: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
+pub static SPAN_WEIGHT: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
     of_data("_span_weight", Float64, |data| {
         Arc::new(Float64Array::from_iter_values(texts(data).map(span_weight)))
     })

@@ -12,19 +12,19 @@ use super::internal::map_values;
 use crate::runtime::check_cancelled;
 
 /// The host of a URL.
-pub(crate) static URL_HOST: LazyLock<Arc<ScalarUDF>> =
+pub static URL_HOST: LazyLock<Arc<ScalarUDF>> =
     LazyLock::new(|| function("url_host", 1, Utf8, url_host));
 /// The decoded value of a parameter of a URL.
 pub(crate) static URL_PARAMETER: LazyLock<Arc<ScalarUDF>> =
     LazyLock::new(|| function("url_parameter", 2, Utf8, url_parameter));
 /// The path of a URL without its ids.
-pub(crate) static URL_ROUTE: LazyLock<Arc<ScalarUDF>> =
+pub static URL_ROUTE: LazyLock<Arc<ScalarUDF>> =
     LazyLock::new(|| function("url_route", 1, Utf8, url_route));
 /// One part of a user agent.
-pub(crate) static USER_AGENT: LazyLock<Arc<ScalarUDF>> =
+pub static USER_AGENT: LazyLock<Arc<ScalarUDF>> =
     LazyLock::new(|| function("user_agent", 2, Utf8, user_agent));
 /// Whether a user agent is a crawler's. Never null.
-pub(crate) static IS_CRAWLER: LazyLock<Arc<ScalarUDF>> =
+pub static IS_CRAWLER: LazyLock<Arc<ScalarUDF>> =
     LazyLock::new(|| function("is_crawler", 1, Boolean, is_crawler));
 
 /// Takes the first argument, and the second, which is a constant.

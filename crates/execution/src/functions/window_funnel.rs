@@ -2,7 +2,7 @@
 //!
 //! The duration may be followed by a mode (`strict_order`, `strict_increase`) and by `step`, for a window from step to step.
 
-pub(crate) mod attempt;
+pub mod attempt;
 mod groups;
 
 use std::sync::Arc;

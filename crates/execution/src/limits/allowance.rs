@@ -17,7 +17,7 @@ const TURNS: usize = 2;
 
 /// The allowances of all streams. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct Allowances {
+pub struct Allowances {
     large: Arc<Semaphore>,
     turns: Arc<Semaphore>,
 }

@@ -10,7 +10,7 @@ use crate::plans::regex_of;
 use crate::runtime::{BATCH_BYTES_MAX, BATCH_ROWS_MAX};
 
 /// For scans of many columns, and for streams.
-pub(crate) const WIDE_ROWS: usize = 1024;
+pub const WIDE_ROWS: usize = 1024;
 const WIDE_COLUMNS: usize = 32;
 /// For operators that may copy one large value into every row.
 const JOIN_ROWS: usize = 2048;
@@ -18,7 +18,7 @@ const JOIN_ROWS: usize = 2048;
 const PATTERN_ROWS: usize = 8;
 
 /// The batch size for a plan whose constants are folded.
-pub(crate) fn of(plan: &LogicalPlan) -> Result<usize> {
+pub fn of(plan: &LogicalPlan) -> Result<usize> {
     let mut rows = BATCH_ROWS_MAX;
     plan.apply_with_subqueries(|node| {
         match node {

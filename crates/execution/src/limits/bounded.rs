@@ -32,7 +32,7 @@ const SLICE_STEPS: usize = 1 << 24;
 const ROW_STEPS_MAX: usize = 1 << 30;
 
 /// Wraps the function that `expr` calls, if it calls one.
-pub(crate) fn apply(expr: &mut Expr, schema: &DFSchema) {
+pub fn apply(expr: &mut Expr, schema: &DFSchema) {
     match expr {
         Expr::BinaryExpr(binary) if binary.op == Operator::StringConcat => {
             *expr = Internal::Concatenation.of(std::mem::take(expr));

@@ -63,12 +63,12 @@ enum Consumer {
 }
 
 /// Adds checkpoints to a plan.
-pub(crate) fn insert(plan: Plan) -> Result<Plan> {
+pub fn insert(plan: Plan) -> Result<Plan> {
     above(plan, Consumer::Passes)
 }
 
 /// The same for a plan whose rows are repartitioned.
-pub(crate) fn insert_below_exchange(plan: Plan) -> Result<Plan> {
+pub fn insert_below_exchange(plan: Plan) -> Result<Plan> {
     above(plan, Consumer::Coalesces)
 }
 

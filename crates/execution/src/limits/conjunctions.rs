@@ -10,7 +10,7 @@ use crate::plans::balanced;
 /// The most conditions on one column that the optimizer sees in a chain of `AND`.
 const CONJUNCTS_MAX: usize = 32;
 
-pub(crate) fn keep_balanced(predicate: &mut Expr) {
+pub fn keep_balanced(predicate: &mut Expr) {
     if split_conjunction(predicate).len() <= CONJUNCTS_MAX {
         return;
     }

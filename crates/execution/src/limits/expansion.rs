@@ -26,16 +26,16 @@ const CENTROIDS_MAX: i64 = 100_000;
 type Definitions<'a> = HashMap<&'a str, usize>;
 
 /// The number of nodes that the plan may have after optimization. Fails if it is too large.
-pub(crate) fn expanded_nodes(plan: &LogicalPlan) -> Result<usize> {
+pub fn expanded_nodes(plan: &LogicalPlan) -> Result<usize> {
     plan_size(plan, &mut Definitions::new())
 }
 
 /// The same for an expression.
-pub(crate) fn nodes_of(expr: &Expr) -> Result<usize> {
+pub fn nodes_of(expr: &Expr) -> Result<usize> {
     size(expr, &Definitions::new())
 }
 
-pub(crate) fn limited(nodes: usize) -> Result<usize> {
+pub fn limited(nodes: usize) -> Result<usize> {
     if nodes > NODES_MAX {
         return plan_err!(
             "too complex: more than {NODES_MAX} terms after nested expressions and subqueries are expanded"
@@ -116,7 +116,7 @@ fn copies(parent: &Expr, child: usize) -> usize {
 }
 
 /// Refuses constants from which DataFusion takes the size of an allocation.
-pub(crate) fn check_sizes(expr: &Expr, schema: &DFSchema) -> Result<()> {
+pub fn check_sizes(expr: &Expr, schema: &DFSchema) -> Result<()> {
     let (function, args) = match expr {
         Expr::Cast(cast) => return check_type(cast.field.data_type()),
         Expr::TryCast(cast) => return check_type(cast.field.data_type()),

@@ -15,7 +15,7 @@ use watershed_series::Exemplars;
 use super::columns::{Texts, times};
 use super::index::WIDE_BATCH_ROWS;
 use super::reader::{Reader, Wanted};
-use super::{Charged, PromQuery, load};
+use super::{Charged, Pending, PromQuery, load};
 use crate::QueryError;
 use crate::runtime::{Scope, check_cancelled, threads};
 
@@ -42,42 +42,41 @@ fn parse(query: &PromQuery) -> Result<Query, QueryError> {
     Query::parse(&query.text, query.steps, lookback_ms).map_err(|error| invalid(&error))
 }
 
-pub(super) async fn run(
-    reader: Arc<Reader>,
-    request: PromQuery,
-) -> Result<Charged<Answer>, QueryError> {
-    let (query, whole) = (parse(&request)?, request.steps);
-    let memory = reader.hold("the samples of the result");
-    let (mut pieces, mut from_ms) = (Vec::new(), whole.start_ms);
-    // The steps of a piece after its first.
-    let mut length = (whole.end_ms - whole.start_ms) / whole.step_ms.max(1);
-    while from_ms <= whole.end_ms {
-        let end_ms = whole.end_ms.min(from_ms + length * whole.step_ms);
-        match piece(
-            &reader,
-            &query,
-            Steps {
-                start_ms: from_ms,
-                end_ms,
-                ..whole
-            },
-        )
-        .await
-        {
-            Err(QueryError::Memory { .. }) if length > 0 && !Scope::current().is_ending() => {
-                length /= 2;
-            }
-            Err(error) => return Err(error),
-            Ok(answer) => {
-                reader.resize(&memory, memory.size() + bytes_of(&answer.value))?;
-                pieces.push(answer);
-                from_ms = end_ms + whole.step_ms.max(1);
+pub fn run(reader: Arc<Reader>, request: PromQuery) -> Pending<Answer> {
+    Box::pin(async move {
+        let (query, whole) = (parse(&request)?, request.steps);
+        let memory = reader.hold("the samples of the result");
+        let (mut pieces, mut from_ms) = (Vec::new(), whole.start_ms);
+        // The steps of a piece after its first.
+        let mut length = (whole.end_ms - whole.start_ms) / whole.step_ms.max(1);
+        while from_ms <= whole.end_ms {
+            let end_ms = whole.end_ms.min(from_ms + length * whole.step_ms);
+            match piece(
+                &reader,
+                &query,
+                Steps {
+                    start_ms: from_ms,
+                    end_ms,
+                    ..whole
+                },
+            )
+            .await
+            {
+                Err(QueryError::Memory { .. }) if length > 0 && !Scope::current().is_ending() => {
+                    length /= 2;
+                }
+                Err(error) => return Err(error),
+                Ok(answer) => {
+                    reader.resize(&memory, memory.size() + bytes_of(&answer.value))?;
+                    pieces.push(answer);
+                    from_ms = end_ms + whole.step_ms.max(1);
+                }
             }
         }
-    }
-    Ok(Charged {
-        value: join(pieces),
-        _memory: memory,
+        Ok(Charged {
+            value: join(pieces),
+            _memory: memory,
+        })
     })
 }
 
@@ -85,7 +84,7 @@ async fn piece(reader: &Arc<Reader>, query: &Query, steps: Steps) -> Result<Answ
     let input_memory = reader.hold("the samples of the selected series");
     let (mut input, mut warnings) = (Vec::new(), BTreeSet::new());
     for mut selector in query.selectors(steps) {
-        if let Some(frame) = &reader.engine.frame {
+        if let Some(frame) = &reader.backend.frame {
             let matchers = selector.matchers.into_iter();
             selector.matchers =
                 Vec::from_iter(matchers.filter_map(|one| one.bound(&frame.variables)));
@@ -159,43 +158,42 @@ fn join(mut pieces: Vec<Answer>) -> Answer {
     }
 }
 
-pub(super) async fn exemplars(
-    reader: Arc<Reader>,
-    request: PromQuery,
-) -> Result<Charged<Exemplars>, QueryError> {
-    let Steps {
-        start_ms, end_ms, ..
-    } = request.steps;
-    let steps = Steps::instant(end_ms);
-    let (memory, mut found) = (reader.hold("the exemplars"), Exemplars::new());
-    for mut selector in parse(&PromQuery { steps, ..request })?.selectors(steps) {
-        // A point has the exemplars of the interval before it.
-        (selector.from_ms, selector.to_ms) = (start_ms, end_ms.saturating_add(LOOKBACK_MS));
-        let mut take = |batch: &RecordBatch, pieces: &[(&Wanted, Range<usize>)]| {
-            let (times, data, mut bytes) = (
-                times(batch)?,
-                Texts::of(batch, Column::Data)?,
-                memory.size(),
-            );
-            for (wanted, rows) in pieces {
-                for row in rows.clone() {
-                    let point = (times.value(row).div_euclid(1000), data.text(row));
-                    bytes += (wanted.series.value).add_exemplars(
-                        point,
-                        &selector.matchers,
-                        &(start_ms..=end_ms),
-                        &mut found,
-                    );
+pub fn exemplars(reader: Arc<Reader>, request: PromQuery) -> Pending<Exemplars> {
+    Box::pin(async move {
+        let Steps {
+            start_ms, end_ms, ..
+        } = request.steps;
+        let steps = Steps::instant(end_ms);
+        let (memory, mut found) = (reader.hold("the exemplars"), Exemplars::new());
+        for mut selector in parse(&PromQuery { steps, ..request })?.selectors(steps) {
+            // A point has the exemplars of the interval before it.
+            (selector.from_ms, selector.to_ms) = (start_ms, end_ms.saturating_add(LOOKBACK_MS));
+            let mut take = |batch: &RecordBatch, pieces: &[(&Wanted, Range<usize>)]| {
+                let (times, data, mut bytes) = (
+                    times(batch)?,
+                    Texts::of(batch, Column::Data)?,
+                    memory.size(),
+                );
+                for (wanted, rows) in pieces {
+                    for row in rows.clone() {
+                        let point = (times.value(row).div_euclid(1000), data.text(row));
+                        bytes += (wanted.series.value).add_exemplars(
+                            point,
+                            &selector.matchers,
+                            &(start_ms..=end_ms),
+                            &mut found,
+                        );
+                    }
                 }
-            }
-            reader.resize(&memory, bytes)
-        };
-        let columns =
-            |_: &[Wanted], _: &_| (vec![Column::Timestamp, Column::Data], WIDE_BATCH_ROWS);
-        reader.scan(&selector, columns, &mut take).await?;
-    }
-    Ok(Charged {
-        value: found,
-        _memory: memory,
+                reader.resize(&memory, bytes)
+            };
+            let columns =
+                |_: &[Wanted], _: &_| (vec![Column::Timestamp, Column::Data], WIDE_BATCH_ROWS);
+            reader.scan(&selector, columns, &mut take).await?;
+        }
+        Ok(Charged {
+            value: found,
+            _memory: memory,
+        })
     })
 }

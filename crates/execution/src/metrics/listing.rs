@@ -16,7 +16,7 @@ use super::index::{Part, WIDE_BATCH_ROWS};
 use super::load::{may_select_target, name_in};
 use super::reader::Reader;
 use super::source::Source;
-use super::{Charged, Listing, spans};
+use super::{Charged, Listing, Pending, spans};
 use crate::QueryError;
 use crate::runtime::check_cancelled;
 
@@ -181,11 +181,8 @@ impl Tally for BTreeSet<Labels> {
     }
 }
 
-pub(super) async fn series(
-    reader: Arc<Reader>,
-    listing: Listing,
-) -> Result<Charged<BTreeSet<Labels>>, QueryError> {
-    list(&reader, &listing, BTreeSet::new()).await
+pub fn series(reader: Arc<Reader>, listing: Listing) -> Pending<BTreeSet<Labels>> {
+    Box::pin(async move { list(&reader, &listing, BTreeSet::new()).await })
 }
 
 /// The values of a label, or the names of labels.
@@ -230,32 +227,34 @@ impl Tally for Words {
     }
 }
 
-pub(super) async fn labels(
+pub fn labels(
     reader: Arc<Reader>,
     listing: Listing,
     label: Option<String>,
-) -> Result<Charged<BTreeSet<String>>, QueryError> {
-    let is_name = label.as_deref() == Some(NAME);
-    let mut words = list(
-        &reader,
-        &listing,
-        Words {
-            label,
-            found: BTreeSet::new(),
-        },
-    )
-    .await?;
-    if is_name && spans::exist(&reader, listing.range_ms()).await? {
-        let selectors = listing.selectors();
-        let is_selected = |name: &String| {
-            let labels = Labels::from_iter([(NAME, name.as_str())]);
-            selectors
-                .iter()
-                .any(|matchers| is_selected(&labels, matchers))
-        };
-        words.value.found.extend(spans::names().filter(is_selected));
-    }
-    Ok(words.map(|words| words.found))
+) -> Pending<BTreeSet<String>> {
+    Box::pin(async move {
+        let is_name = label.as_deref() == Some(NAME);
+        let mut words = list(
+            &reader,
+            &listing,
+            Words {
+                label,
+                found: BTreeSet::new(),
+            },
+        )
+        .await?;
+        if is_name && spans::exist(&reader, listing.range_ms()).await? {
+            let selectors = listing.selectors();
+            let is_selected = |name: &String| {
+                let labels = Labels::from_iter([(NAME, name.as_str())]);
+                selectors
+                    .iter()
+                    .any(|matchers| is_selected(&labels, matchers))
+            };
+            words.value.found.extend(spans::names().filter(is_selected));
+        }
+        Ok(words.map(|words| words.found))
+    })
 }
 
 impl Tally for Census {
@@ -266,75 +265,73 @@ impl Tally for Census {
     }
 }
 
-pub(super) async fn cardinality(
-    reader: Arc<Reader>,
-    listing: Listing,
-    limit: usize,
-) -> Result<Charged<Cardinality>, QueryError> {
-    Ok(list(&reader, &listing, Census::default())
-        .await?
-        .map(|census| census.finish(limit)))
+pub fn cardinality(reader: Arc<Reader>, listing: Listing, limit: usize) -> Pending<Cardinality> {
+    Box::pin(async move {
+        Ok(list(&reader, &listing, Census::default())
+            .await?
+            .map(|census| census.finish(limit)))
+    })
 }
 
-type Descriptions = BTreeMap<String, BTreeSet<Metadata>>;
+/// The descriptions of each metric.
+pub type Descriptions = BTreeMap<String, BTreeSet<Metadata>>;
 
 /// Reads one row of each metric.
-pub(super) async fn metadata(
-    reader: Arc<Reader>,
-    listing: Listing,
-) -> Result<Charged<Descriptions>, QueryError> {
-    let (memory, selectors) = (reader.hold("the descriptions"), listing.selectors());
-    let (seen, found) = (Mutex::new(HashSet::new()), Mutex::new(Descriptions::new()));
-    let describe = async |source: Source| {
-        let groups = reader.groups(&source).await?;
-        let mut wanted = Vec::new();
-        for group in &groups.value {
-            let is_selected = selectors
-                .iter()
-                .any(|matchers| group.metric.value.may_match(matchers));
-            if is_selected && seen.lock().insert(group.metric.key) {
-                wanted.extend(
-                    group
-                        .parts
-                        .first()
-                        .and_then(|rows| Some((rows.first()?.start, &group.metric.value))),
-                );
+pub fn metadata(reader: Arc<Reader>, listing: Listing) -> Pending<Descriptions> {
+    Box::pin(async move {
+        let (memory, selectors) = (reader.hold("the descriptions"), listing.selectors());
+        let (seen, found) = (Mutex::new(HashSet::new()), Mutex::new(Descriptions::new()));
+        let describe = async |source: Source| {
+            let groups = reader.groups(&source).await?;
+            let mut wanted = Vec::new();
+            for group in &groups.value {
+                let is_selected = selectors
+                    .iter()
+                    .any(|matchers| group.metric.value.may_match(matchers));
+                if is_selected && seen.lock().insert(group.metric.key) {
+                    wanted.extend(
+                        group
+                            .parts
+                            .first()
+                            .and_then(|rows| Some((rows.first()?.start, &group.metric.value))),
+                    );
+                }
+            }
+            let rows = wanted.iter().map(|(row, _)| *row..row + 1).collect();
+            let columns = [Column::Data, Column::MetricBuckets];
+            let (mut batches, mut metrics) = (
+                source.read(rows, &columns, WIDE_BATCH_ROWS).await?,
+                wanted.iter(),
+            );
+            while let Some(batch) = batches.try_next().await? {
+                let [data, buckets] = Texts::all(&batch, columns)?;
+                for (row, (_, metric)) in (0..batch.num_rows()).zip(&mut metrics) {
+                    let (family, metadata) = metric.metadata(data.text(row), buckets.text(row));
+                    reader.resize(
+                        &memory,
+                        memory.size() + 4 * metric.bytes() + metadata.help.len(),
+                    )?;
+                    found.lock().entry(family).or_default().insert(metadata);
+                }
+            }
+            Ok(())
+        };
+        let describe = &describe;
+        reader
+            .each_source(listing.range_ms(), &|source| describe(source).boxed())
+            .await?;
+        let mut found = found.into_inner();
+        Metadata::tidy(&mut found);
+        if spans::exist(&reader, listing.range_ms()).await? {
+            for (family, metadata) in spans::metadata(&selectors) {
+                found
+                    .entry(family)
+                    .or_insert_with(|| BTreeSet::from([metadata]));
             }
         }
-        let rows = wanted.iter().map(|(row, _)| *row..row + 1).collect();
-        let columns = [Column::Data, Column::MetricBuckets];
-        let (mut batches, mut metrics) = (
-            source.read(rows, &columns, WIDE_BATCH_ROWS).await?,
-            wanted.iter(),
-        );
-        while let Some(batch) = batches.try_next().await? {
-            let [data, buckets] = Texts::all(&batch, columns)?;
-            for (row, (_, metric)) in (0..batch.num_rows()).zip(&mut metrics) {
-                let (family, metadata) = metric.metadata(data.text(row), buckets.text(row));
-                reader.resize(
-                    &memory,
-                    memory.size() + 4 * metric.bytes() + metadata.help.len(),
-                )?;
-                found.lock().entry(family).or_default().insert(metadata);
-            }
-        }
-        Ok(())
-    };
-    let describe = &describe;
-    reader
-        .each_source(listing.range_ms(), &|source| describe(source).boxed())
-        .await?;
-    let mut found = found.into_inner();
-    Metadata::tidy(&mut found);
-    if spans::exist(&reader, listing.range_ms()).await? {
-        for (family, metadata) in spans::metadata(&selectors) {
-            found
-                .entry(family)
-                .or_insert_with(|| BTreeSet::from([metadata]));
-        }
-    }
-    Ok(Charged {
-        value: found,
-        _memory: memory,
+        Ok(Charged {
+            value: found,
+            _memory: memory,
+        })
     })
 }

@@ -12,13 +12,13 @@ use watershed_promql::Selector;
 use watershed_schema::{Column, EventType, TenantId};
 use watershed_series::{Metric, Stored};
 
-use super::groups;
 use super::index::{Detail, Known, Part, Run};
 use super::source::{Batches, Source, add_rows};
+use super::{Backend, groups};
+use crate::QueryError;
 use crate::runtime::{Scope, TRIMMED_ATTEMPTS};
 use crate::scan::events::Events;
 use crate::series_cache::{Cached, MetricSettings};
-use crate::{Engine, QueryError};
 
 /// The sources that are read at once, and the parts of each, so that their round trips overlap.
 const SOURCES_AT_ONCE: usize = 32;
@@ -26,8 +26,9 @@ const PARTS_AT_ONCE: usize = 4;
 /// The memory of a row that has been fetched and not yet decoded.
 const FETCHED_ROW_BYTES: usize = 4;
 
-pub(super) struct Reader {
-    pub(super) engine: Engine,
+/// The events of a tenant, and the memory of the request that reads them.
+pub struct Reader {
+    pub(super) backend: Backend,
     pub(super) events: Arc<Events>,
     pool: Arc<dyn MemoryPool>,
 }
@@ -54,19 +55,19 @@ type Take<'a> =
 
 impl Reader {
     /// Calls `read`, and again if rows were trimmed from the hot tier meanwhile.
-    pub(super) async fn run<T>(
-        engine: Engine,
+    pub async fn run<T>(
+        backend: Backend,
         tenant: TenantId,
         pool: Arc<dyn MemoryPool>,
         read: impl Fn(Arc<Self>) -> BoxFuture<'static, Result<T, QueryError>>,
     ) -> Result<T, QueryError> {
         let mut attempts = 1;
         loop {
-            let events = Events::pin(&tenant, None, &engine.hot, engine.lake.as_deref());
+            let events = Events::pin(&tenant, None, &backend.hot, backend.lake.as_deref());
             let events = Arc::new(Box::pin(events).await?);
-            let (engine, pool) = (engine.clone(), Arc::clone(&pool));
+            let (backend, pool) = (backend.clone(), Arc::clone(&pool));
             match read(Arc::new(Self {
-                engine,
+                backend,
                 events,
                 pool,
             }))
@@ -80,11 +81,11 @@ impl Reader {
     }
 
     pub(super) fn settings(&self) -> &MetricSettings {
-        &self.engine.series_cache.settings
+        &self.backend.series_cache.settings
     }
 
     pub(super) fn cached<T: Send + Sync + 'static>(&self, key: u128) -> Option<Arc<Cached<T>>> {
-        self.engine.series_cache.get(&self.events.tenant, key)
+        self.backend.series_cache.get(&self.events.tenant, key)
     }
 
     pub(super) fn cache<T: Send + Sync + 'static>(
@@ -93,7 +94,7 @@ impl Reader {
         value: T,
         bytes: usize,
     ) -> Arc<Cached<T>> {
-        self.engine
+        self.backend
             .series_cache
             .insert(&self.events.tenant, key, value, bytes)
     }
@@ -110,7 +111,7 @@ impl Reader {
 
     pub(super) fn out_of_memory(&self, held: &MemoryReservation) -> QueryError {
         QueryError::Memory {
-            limit: self.engine.limits.memory_bytes,
+            limit: self.backend.memory_bytes,
             message: format!("{} do not fit", held.consumer().name()),
         }
     }

@@ -5,8 +5,6 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use datafusion::execution::memory_pool::MemoryReservation;
-use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
-use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use foldhash::fast::RandomState;
 use futures::{StreamExt as _, TryStreamExt as _};
 use watershed_promql::{Labels, Matcher, NAME, Selector};
@@ -20,11 +18,7 @@ use super::columns::Texts;
 use super::reader::Reader;
 use super::source::{Source, TIME_MS_MAX};
 use crate::QueryError;
-use crate::computed::Needs;
-use crate::plans::Plan;
-use crate::runtime::{BATCH_ROWS_MAX, cores};
-use crate::scan::events::Events;
-use crate::session::{self, Executable};
+use crate::runtime::BATCH_ROWS_MAX;
 
 /// The shortest and the longest time between two samples.
 const STEP_MS_MIN: i64 = 1_000;
@@ -352,33 +346,16 @@ async fn collect(
     table(batches)
 }
 
-/// Runs a statement of ours over the reader's events. If the caller `adds_up` the rows of its aggregate,
-/// it gets the partial ones, so that their number needs no memory.
+/// Runs a statement of ours over the reader's events.
 async fn run(
     reader: &Reader,
     sql: &str,
     adds_up: bool,
     take: &mut (dyn FnMut(RecordBatch) -> Result<(), QueryError> + Send),
 ) -> Result<(), QueryError> {
-    let memory_bytes = reader.engine.limits.memory_bytes;
-    let failed = |error| QueryError::of(error, memory_bytes);
-    let session = session::for_queries(memory_bytes, cores()).map_err(failed)?;
-    let events: Arc<Events> = Arc::clone(&reader.events);
-    let events = session.read_table(events).map_err(failed)?;
-    let (tenant, needs) = (&reader.events.tenant, Needs::of(sql));
-    let events = Box::pin(reader.engine.with_computed(tenant, &needs, events)).await?;
-    (session.register_table("events", events.into_view())).map_err(failed)?;
-    let query = Box::pin(session.sql(sql)).await.map_err(failed)?;
-    let mut query = Box::pin(Executable::of(query)).await.map_err(failed)?;
-    let is_partial = |node: &Plan| {
-        (node.downcast_ref::<AggregateExec>())
-            .is_some_and(|it| *it.mode() == AggregateMode::Partial)
-    };
-    let mut nodes = std::iter::successors(Some(&query.plan), |node| node.children().pop());
-    if let Some(partial) = nodes.find(|node| adds_up && is_partial(node)) {
-        query.plan = Arc::new(CoalescePartitionsExec::new(Arc::clone(partial)));
-    }
-    let mut batches = reader.engine.execute_here(query).map_err(failed)?;
+    let failed = |error| QueryError::of(error, reader.backend.memory_bytes);
+    let (statements, events) = (&reader.backend.statements, Arc::clone(&reader.events));
+    let mut batches = statements.start(events, sql, adds_up).await?;
     while let Some(batch) = batches.next().await {
         take(batch.map_err(failed)?)?;
     }

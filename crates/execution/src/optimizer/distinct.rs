@@ -36,7 +36,7 @@ type Plan = Arc<dyn ExecutionPlan>;
 /// Replaces a grouping without aggregates that feeds an aggregate. It must run before partitions
 /// are assigned. Other groupings stay, because a `LIMIT` above them bounds their memory.
 #[derive(Debug)]
-pub(crate) struct SharedDistinct;
+pub struct SharedDistinct;
 
 impl PhysicalOptimizerRule for SharedDistinct {
     fn optimize(&self, plan: Plan, _: &ConfigOptions) -> Result<Plan> {
@@ -84,9 +84,9 @@ fn grouping(node: &Plan) -> Option<&AggregateExec> {
 }
 
 #[derive(Debug)]
-pub(crate) struct Distinct {
+pub struct Distinct {
     input: Plan,
-    pub(crate) keys: Vec<Arc<dyn PhysicalExpr>>,
+    pub keys: Vec<Arc<dyn PhysicalExpr>>,
     properties: Arc<PlanProperties>,
     hasher: RowHasher,
     state: Mutex<State>,
@@ -100,7 +100,7 @@ struct State {
 }
 
 impl Distinct {
-    pub(crate) fn new(input: Plan, keys: Vec<Arc<dyn PhysicalExpr>>, schema: SchemaRef) -> Self {
+    pub fn new(input: Plan, keys: Vec<Arc<dyn PhysicalExpr>>, schema: SchemaRef) -> Self {
         let partitions = input.output_partitioning().partition_count();
         let properties = PlanProperties::new(
             EquivalenceProperties::new(schema),

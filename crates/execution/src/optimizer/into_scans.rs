@@ -23,7 +23,7 @@ type Plan = Arc<dyn ExecutionPlan>;
 
 /// DataFusion moves a projection below a union only if it removes columns.
 #[derive(Debug)]
-pub(crate) struct IntoScans;
+pub struct IntoScans;
 
 impl PhysicalOptimizerRule for IntoScans {
     fn optimize(&self, plan: Plan, _: &ConfigOptions) -> Result<Plan> {

@@ -15,7 +15,7 @@ use crate::scan::lake::derived::derivation;
 use crate::{Optimization, runtime};
 
 #[derive(Debug)]
-pub(crate) struct DerivedOperands;
+pub struct DerivedOperands;
 
 impl OptimizerRule for DerivedOperands {
     fn name(&self) -> &'static str {

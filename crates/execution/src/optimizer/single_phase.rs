@@ -3,7 +3,7 @@
 //! A funnel keeps every event, so a partial aggregate reduces nothing: it only groups the events and
 //! copies them into lists.
 
-pub(crate) mod by_hash;
+pub mod by_hash;
 mod groups;
 
 use std::sync::Arc;
@@ -24,7 +24,7 @@ type Plan = Arc<dyn ExecutionPlan>;
 
 /// It must be the last rule: the others do not know what its operator requires of its input.
 #[derive(Debug)]
-pub(crate) struct SinglePhase;
+pub struct SinglePhase;
 
 impl PhysicalOptimizerRule for SinglePhase {
     fn optimize(&self, plan: Plan, _: &ConfigOptions) -> Result<Plan> {

@@ -8,7 +8,7 @@ use crate::functions::Internal;
 use crate::functions::contains::substring;
 use crate::{Optimization, runtime};
 
-pub(crate) fn apply(expr: &mut Expr, schema: &DFSchema) {
+pub fn apply(expr: &mut Expr, schema: &DFSchema) {
     if let Expr::Like(like) = expr
         && like.case_insensitive
         && !like.negated

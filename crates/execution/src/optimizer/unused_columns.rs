@@ -13,7 +13,7 @@ use watershed_schema::Column;
 type Names = HashSet<String>;
 
 /// Narrows the view that adds the computed columns.
-pub(crate) fn of_view(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub fn of_view(plan: LogicalPlan) -> Result<LogicalPlan> {
     let is_view = |node: &LogicalPlan| view(node).is_some();
     narrowed(plan, is_view, |node, names| {
         let (LogicalPlan::SubqueryAlias(alias), Some(view)) = (&node, view(&node)) else {
@@ -28,7 +28,7 @@ pub(crate) fn of_view(plan: LogicalPlan) -> Result<LogicalPlan> {
 }
 
 /// Narrows the scan of a plan that has all its conditions.
-pub(crate) fn of_scan(plan: LogicalPlan) -> Result<LogicalPlan> {
+pub fn of_scan(plan: LogicalPlan) -> Result<LogicalPlan> {
     let is_whole = |node: &LogicalPlan| matches!(node, LogicalPlan::TableScan(scan) if scan.projection.is_none() && scan.filters.is_empty());
     narrowed(plan, is_whole, |node, names| {
         let LogicalPlan::TableScan(scan) = node else {

@@ -19,23 +19,23 @@ type Slot = Arc<tokio::sync::Mutex<Known>>;
 
 /// The links of a tenant, and the events that they were read from.
 #[derive(Debug)]
-pub(crate) struct Known {
+pub struct Known {
     /// A running query keeps the links that it started with.
-    pub(crate) links: Arc<Links>,
+    pub links: Arc<Links>,
     /// The events below these positions.
-    pub(crate) seen: Watermark,
+    pub seen: Watermark,
     /// The lake as it was then. `None` before the first reading.
-    pub(crate) lake: Option<Version>,
+    pub lake: Option<Version>,
     /// That of the events of the last complete reading.
-    pub(crate) lake_changed: Option<Instant>,
+    pub lake_changed: Option<Instant>,
     /// The sum of the positions below which the hot tier's retention had deleted events.
-    pub(crate) expired: u64,
+    pub expired: u64,
     /// The time at which the links did not fit.
-    pub(crate) overflowed: Option<Instant>,
+    pub overflowed: Option<Instant>,
 }
 
 #[derive(Debug)]
-pub(crate) struct LinkCache {
+pub struct LinkCache {
     placeholders: Placeholders,
     bytes_max: usize,
     total_bytes: Arc<AtomicUsize>,
@@ -43,7 +43,7 @@ pub(crate) struct LinkCache {
 }
 
 impl LinkCache {
-    pub(crate) fn new(placeholders: Placeholders, bytes_max: usize) -> Self {
+    pub fn new(placeholders: Placeholders, bytes_max: usize) -> Self {
         Self {
             placeholders,
             bytes_max,
@@ -52,11 +52,11 @@ impl LinkCache {
         }
     }
 
-    pub(crate) fn placeholders(&self) -> &Placeholders {
+    pub fn placeholders(&self) -> &Placeholders {
         &self.placeholders
     }
 
-    pub(crate) fn empty(&self) -> Known {
+    pub fn empty(&self) -> Known {
         let links = Links::new(self.placeholders.clone(), Arc::clone(&self.total_bytes));
         Known {
             links: Arc::new(links),
@@ -68,7 +68,7 @@ impl LinkCache {
         }
     }
 
-    pub(crate) fn slot(&self, tenant: &TenantId) -> Slot {
+    pub fn slot(&self, tenant: &TenantId) -> Slot {
         let mut tenants = self.tenants.lock();
         if let Some(slot) = tenants.get(tenant) {
             return Arc::clone(slot);
@@ -80,7 +80,7 @@ impl LinkCache {
 
     /// Counts links that have grown, and evicts those of idle tenants if the limit requires it.
     /// Links that running queries hold may take as much again.
-    pub(crate) fn fit(&self, links: &mut Links) -> Result<(), QueryError> {
+    pub fn fit(&self, links: &mut Links) -> Result<(), QueryError> {
         links.count_bytes();
         let limit = self.bytes_max.min(BYTES_MAX);
         if links.bytes() > limit {

@@ -15,12 +15,12 @@ use xxhash_rust::xxh3::xxh3_128_with_seed;
 /// The most bytes of one tenant's links: positions have 32 bits.
 pub(crate) const BYTES_MAX: usize = 3 << 30;
 /// A longer id links nothing, because each link holds the id of its user.
-pub(crate) const ID_BYTES_MAX: usize = 512;
+pub const ID_BYTES_MAX: usize = 512;
 /// The links that are sent to another node at once.
 const CHUNK_LINKS: usize = 8_192;
 
 /// Maps anonymous ids to users. An anonymous id is held as 96 bits of its hash.
-pub(crate) struct Links {
+pub struct Links {
     owners: HashMap<Key, Owner, BuildHasherDefault<AsIs>>,
     /// The ids of the users, one after another.
     users: String,
@@ -79,7 +79,7 @@ impl Owner {
 }
 
 impl Links {
-    pub(crate) fn new(placeholders: Placeholders, total_bytes: Arc<AtomicUsize>) -> Self {
+    pub fn new(placeholders: Placeholders, total_bytes: Arc<AtomicUsize>) -> Self {
         Self {
             owners: HashMap::default(),
             users: String::new(),
@@ -90,7 +90,7 @@ impl Links {
         }
     }
 
-    pub(super) fn placeholders(&self) -> &Placeholders {
+    pub fn placeholders(&self) -> &Placeholders {
         &self.placeholders
     }
 
@@ -100,7 +100,7 @@ impl Links {
     }
 
     /// Whether adding this link would change anything.
-    pub(crate) fn lacks(&self, anonymous: &str, user: &str, at_us: i64) -> bool {
+    pub fn lacks(&self, anonymous: &str, user: &str, at_us: i64) -> bool {
         let known = self.owners.get(&self.key(anonymous));
         known.is_none_or(|known| !known.precedes(&self.users, at_us, user))
             && anonymous.len().max(user.len()) <= ID_BYTES_MAX
@@ -108,7 +108,7 @@ impl Links {
     }
 
     /// Adds a link that it [lacks](Self::lacks).
-    pub(crate) fn add(&mut self, anonymous: &str, user: &str, at_us: i64) {
+    pub fn add(&mut self, anonymous: &str, user: &str, at_us: i64) {
         let (entry, at_us) = (self.owners.entry(self.key(anonymous)), at_us.to_le_bytes());
         let users = &mut self.users;
         if let Entry::Occupied(known) = &entry
@@ -128,7 +128,7 @@ impl Links {
     }
 
     /// The person of each row.
-    pub(crate) fn persons<'a>(
+    pub fn persons<'a>(
         &'a self,
         users: &'a StringArray,
         devices: &'a StringArray,
@@ -150,7 +150,7 @@ impl Links {
     }
 
     /// Writes the links for another node, which then resolves every id as this one does.
-    pub(crate) async fn write(&self, to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
+    pub async fn write(&self, to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
         for number in [self.seed, self.owners.len() as u64, self.users.len() as u64] {
             to.write_u64(number).await?;
         }
@@ -169,7 +169,7 @@ impl Links {
     }
 
     /// Reads what [`Self::write`] has written. The caller accounts for the memory.
-    pub(crate) async fn read(
+    pub async fn read(
         from: &mut (impl AsyncRead + Unpin),
         placeholders: Placeholders,
     ) -> io::Result<Self> {
@@ -202,7 +202,7 @@ impl Links {
         Ok(links)
     }
 
-    pub(crate) fn bytes(&self) -> usize {
+    pub fn bytes(&self) -> usize {
         let slots = self.owners.capacity() * 8 / 7;
         slots * (size_of::<(Key, Owner)>() + 1) + self.users.capacity()
     }

@@ -17,7 +17,7 @@ use super::PersonOf;
 
 /// Replaces `person_id IS NOT NULL` in conditions, which every analysis by person has.
 #[derive(Debug)]
-pub(crate) struct PersonPresence;
+pub struct PersonPresence;
 
 impl OptimizerRule for PersonPresence {
     fn name(&self) -> &'static str {

@@ -18,7 +18,7 @@ const TRAIT_BYTES: usize = 96;
 
 /// The traits that a request reads; only those are held in memory.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
-pub(crate) enum Keys {
+pub enum Keys {
     All,
     /// Keys that begin with one of these words, in any case.
     Starting(Vec<String>),
@@ -31,7 +31,7 @@ impl Default for Keys {
 }
 
 impl Keys {
-    pub(crate) fn add(&mut self, word: &str) {
+    pub fn add(&mut self, word: &str) {
         if let Self::Starting(words) = self
             && !words.iter().any(|known| known == word)
         {
@@ -39,7 +39,7 @@ impl Keys {
         }
     }
 
-    pub(crate) fn has(&self, key: &str) -> bool {
+    pub fn has(&self, key: &str) -> bool {
         let Self::Starting(words) = self else {
             return true;
         };
@@ -51,7 +51,7 @@ impl Keys {
 }
 
 /// Takes an object, its time and its position in the log. Returns null if there is no trait.
-pub(crate) fn latest_traits(keys: Keys) -> AggregateUDF {
+pub fn latest_traits(keys: Keys) -> AggregateUDF {
     LatestTraits(Arc::new(keys)).into()
 }
 

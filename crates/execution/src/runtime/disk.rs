@@ -40,7 +40,7 @@ pub struct SpillUsage {
 }
 
 #[derive(Debug)]
-pub(crate) struct Disk {
+pub struct Disk {
     settings: SpillSettings,
     used_bytes: AtomicU64,
     written_bytes: AtomicU64,
@@ -62,7 +62,7 @@ fn failed(error: impl std::fmt::Display) -> DataFusionError {
 }
 
 impl Disk {
-    pub(crate) fn new(settings: SpillSettings) -> Self {
+    pub fn new(settings: SpillSettings) -> Self {
         Self {
             settings,
             used_bytes: AtomicU64::new(0),
@@ -70,7 +70,7 @@ impl Disk {
         }
     }
 
-    pub(crate) fn usage(&self) -> SpillUsage {
+    pub fn usage(&self) -> SpillUsage {
         SpillUsage {
             used_bytes: self.used_bytes.load(Relaxed),
             written_bytes: self.written_bytes.load(Relaxed),

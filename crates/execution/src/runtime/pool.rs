@@ -12,14 +12,14 @@ use super::Scope;
 use super::scope::Refusal;
 
 #[derive(Debug)]
-pub(crate) struct QueryPool {
+pub struct QueryPool {
     scope: Arc<Scope>,
     limit_bytes: usize,
     reserved: Mutex<Reservation>,
 }
 
 impl QueryPool {
-    pub(crate) fn new(limit_bytes: usize) -> Self {
+    pub fn new(limit_bytes: usize) -> Self {
         let scope = Scope::current();
         Self {
             reserved: Mutex::new(scope.reservation()),

@@ -18,7 +18,7 @@ use super::disk::{Disk, SpillFile};
 use crate::optimization::Switches;
 use crate::{Optimization, QueryError};
 
-pub(crate) const BATCH_ROWS_MAX: usize = 8192;
+pub const BATCH_ROWS_MAX: usize = 8192;
 pub(crate) const BATCH_BYTES_MAX: usize = 32 << 20;
 /// The total size of function results that become constants of a plan, which copies them often.
 const FOLDED_BYTES_MAX: usize = 4 << 20;
@@ -31,10 +31,10 @@ tokio::task_local! {
 
 /// The resources of a query beyond the memory that each may use.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Overflow {
+pub struct Overflow {
     /// Whether its operators may take a share of the memory that other queries leave.
-    pub(crate) is_sharing: bool,
-    pub(crate) disk: Option<Arc<Disk>>,
+    pub is_sharing: bool,
+    pub disk: Option<Arc<Disk>>,
 }
 
 /// The reason why an operator got no more memory.
@@ -45,7 +45,7 @@ pub(super) enum Refusal {
 }
 
 #[derive(Debug)]
-pub(crate) struct Scope {
+pub struct Scope {
     budget: MemoryBudget,
     purpose: Purpose,
     memory_bytes: usize,
@@ -70,23 +70,23 @@ pub(crate) struct Scope {
     failure: Mutex<Option<QueryError>>,
     /// The last refusal of an operator's memory.
     pub(super) refusal: Mutex<Option<Refusal>>,
-    pub(crate) placement: Mutex<Placement>,
+    pub placement: Mutex<Placement>,
     /// The lake, once the query has pinned it.
-    pub(crate) lake: OnceLock<Lake>,
+    pub lake: OnceLock<Lake>,
     has_reloaded: AtomicBool,
 }
 
 /// The nodes that the next attempt of a query may use.
 #[derive(Debug, Default)]
-pub(crate) struct Placement {
-    pub(crate) is_local: bool,
-    pub(crate) lost: Vec<NodeId>,
+pub struct Placement {
+    pub is_local: bool,
+    pub lost: Vec<NodeId>,
     /// Whether a distributed attempt has failed, and the next one has not started.
-    pub(crate) has_failed: bool,
+    pub has_failed: bool,
 }
 
 /// Fails once the current query is cancelled.
-pub(crate) fn check_cancelled() -> Result<()> {
+pub fn check_cancelled() -> Result<()> {
     match SCOPE.try_with(|scope| scope.is_cancelled.load(Relaxed)) {
         Ok(true) => exec_err!("the query was cancelled"),
         _ => Ok(()),
@@ -94,13 +94,13 @@ pub(crate) fn check_cancelled() -> Result<()> {
 }
 
 /// Whether the current query may use an optimization. Outside a query, all are on.
-pub(crate) fn is_on(optimization: Optimization) -> bool {
+pub fn is_on(optimization: Optimization) -> bool {
     let is_on = SCOPE.try_with(|scope| scope.switches.is_on(optimization));
     is_on.unwrap_or(true)
 }
 
 /// Like [`is_on`], for a caller that then takes the fast path: records that the query has used it.
-pub(crate) fn applies(optimization: Optimization) -> bool {
+pub fn applies(optimization: Optimization) -> bool {
     let applies = SCOPE.try_with(|scope| {
         let is_on = scope.switches.is_on(optimization);
         if is_on && !scope.applied[optimization as usize].swap(true, Relaxed) {
@@ -112,7 +112,7 @@ pub(crate) fn applies(optimization: Optimization) -> bool {
 }
 
 impl Scope {
-    pub(crate) fn new(
+    pub fn new(
         budget: MemoryBudget,
         purpose: Purpose,
         memory_bytes: usize,
@@ -141,7 +141,7 @@ impl Scope {
         })
     }
 
-    pub(crate) fn enter<F: Future>(self: Arc<Self>, task: F) -> impl Future<Output = F::Output> {
+    pub fn enter<F: Future>(self: Arc<Self>, task: F) -> impl Future<Output = F::Output> {
         SCOPE.scope(self, task)
     }
 
@@ -150,7 +150,7 @@ impl Scope {
     }
 
     /// The scope of the current query; outside a query, one that only limits single results.
-    pub(crate) fn current() -> Arc<Self> {
+    pub fn current() -> Arc<Self> {
         Self::entered().unwrap_or_else(|| {
             Self::new(
                 MemoryBudget::unlimited(),
@@ -162,29 +162,29 @@ impl Scope {
         })
     }
 
-    pub(crate) fn cancel(&self) {
+    pub fn cancel(&self) {
         self.is_cancelled.store(true, Relaxed);
     }
 
     /// Whether the query was cancelled or has exceeded a limit.
-    pub(crate) fn is_ending(&self) -> bool {
+    pub fn is_ending(&self) -> bool {
         self.is_cancelled.load(Relaxed) || self.failure.lock().is_some()
     }
 
     /// The optimizations that the query has used so far.
-    pub(crate) fn applied(&self) -> Vec<Optimization> {
+    pub fn applied(&self) -> Vec<Optimization> {
         let all = Optimization::ALL.iter().copied();
         all.filter(|one| self.applied[*one as usize].load(Relaxed))
             .collect()
     }
 
     /// An empty reservation in the node's budget.
-    pub(crate) fn reservation(&self) -> Reservation {
+    pub fn reservation(&self) -> Reservation {
         self.budget.empty(self.purpose)
     }
 
     /// The memory that work which only saves time may take: a quarter of what is free.
-    pub(crate) fn spare_bytes(&self) -> usize {
+    pub fn spare_bytes(&self) -> usize {
         self.budget.available_bytes(self.purpose) / 4
     }
 
@@ -203,17 +203,17 @@ impl Scope {
         }
     }
 
-    pub(crate) fn is_spilling(&self) -> bool {
+    pub fn is_spilling(&self) -> bool {
         self.is_spilling.load(Relaxed)
     }
 
-    pub(crate) fn start_spilling(&self) {
+    pub fn start_spilling(&self) {
         self.is_spilling.store(true, Relaxed);
         self.applied[Optimization::InMemory as usize].store(false, Relaxed);
     }
 
     /// Whether a refusal of memory would start the query again, to spill.
-    pub(crate) fn can_still_spill(&self) -> bool {
+    pub fn can_still_spill(&self) -> bool {
         self.overflow.disk.is_some() && !self.is_spilling() && self.can_restart.load(Relaxed)
     }
 
@@ -225,15 +225,15 @@ impl Scope {
     }
 
     /// Lowers the batch size to at most `rows`, and returns it.
-    pub(crate) fn limit_batch_rows(&self, rows: usize) -> usize {
+    pub fn limit_batch_rows(&self, rows: usize) -> usize {
         self.batch_rows.fetch_min(rows, Relaxed).min(rows)
     }
 
-    pub(crate) fn can_restart(&self) -> bool {
+    pub fn can_restart(&self) -> bool {
         self.can_restart.load(Relaxed)
     }
 
-    pub(crate) fn allow_restart(&self, is_allowed: bool) {
+    pub fn allow_restart(&self, is_allowed: bool) {
         self.can_restart.store(is_allowed, Relaxed);
     }
 
@@ -251,7 +251,7 @@ impl Scope {
     }
 
     /// Runs the optimizer, which evaluates constant expressions.
-    pub(crate) fn while_folding<T>(&self, optimize: impl FnOnce() -> T) -> T {
+    pub fn while_folding<T>(&self, optimize: impl FnOnce() -> T) -> T {
         *self.folded_bytes.lock() = Some(0);
         let plan = optimize();
         *self.folded_bytes.lock() = None;
@@ -291,7 +291,7 @@ impl Scope {
     }
 
     /// Reserves memory in the node's budget without waiting.
-    pub(crate) fn reserve(&self, bytes: usize) -> Result<Reservation> {
+    pub fn reserve(&self, bytes: usize) -> Result<Reservation> {
         self.results
             .lock()
             .retain(|(result, _)| result.strong_count() > 0);
@@ -309,7 +309,7 @@ impl Scope {
     }
 
     /// Records why the query ends, and returns an error that ends it.
-    pub(crate) fn fail(&self, cause: QueryError) -> DataFusionError {
+    pub fn fail(&self, cause: QueryError) -> DataFusionError {
         let error = DataFusionError::Execution(cause.to_string());
         *self.failure.lock() = Some(cause);
         error
@@ -317,14 +317,14 @@ impl Scope {
 
     /// After the query's first error of the lake, drops the shared tables, which may name files or
     /// credentials that have expired. Returns whether another attempt may help.
-    pub(crate) fn reloads_after(&self, error: &QueryError) -> bool {
+    pub fn reloads_after(&self, error: &QueryError) -> bool {
         matches!(error, QueryError::Lake(_))
             && !self.has_reloaded.swap(true, Relaxed)
             && self.lake.get().is_some_and(Lake::forget_tables)
     }
 
     /// The error to report for a query that ended with `error`.
-    pub(crate) fn cause_of(&self, error: QueryError) -> QueryError {
+    pub fn cause_of(&self, error: QueryError) -> QueryError {
         match (self.failure.lock().take(), *self.refusal.lock(), error) {
             (Some(cause), ..) => cause,
             (None, Some(Refusal::Budget(exhausted)), QueryError::Memory { .. }) => exhausted.into(),

@@ -38,14 +38,14 @@ thread_local! {
     static HOME: Cell<Option<(&'static Threads, bool)>> = const { Cell::new(None) };
 }
 
-pub(crate) fn cores() -> usize {
+pub fn cores() -> usize {
     // Each call of `available_parallelism` reads several cgroup files.
     static CORES: LazyLock<usize> =
         LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
     *CORES
 }
 
-pub(crate) fn runtime(purpose: Purpose) -> &'static Threads {
+pub fn runtime(purpose: Purpose) -> &'static Threads {
     match purpose {
         Purpose::Stream => &STREAMS,
         _ => &QUERIES,
@@ -176,7 +176,7 @@ impl<T> Drop for Moved<T> {
 }
 
 /// Runs `work`. If it `is_long`, another thread takes over the tasks that wait for this one.
-pub(crate) fn compute<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
+pub fn compute<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
     if is_long && Scope::entered().is_some() {
         tokio::task::block_in_place(work)
     } else {
@@ -185,7 +185,7 @@ pub(crate) fn compute<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
 }
 
 /// Like [`compute`], for a future that computes between its waits.
-pub(crate) async fn compute_async<F: Future + Unpin>(is_long: bool, mut work: F) -> F::Output {
+pub async fn compute_async<F: Future + Unpin>(is_long: bool, mut work: F) -> F::Output {
     poll_fn(|context| compute(is_long, || work.poll_unpin(context))).await
 }
 

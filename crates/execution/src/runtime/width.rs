@@ -97,7 +97,7 @@ pub(crate) fn of_unnested(batch: &RecordBatch, lists: usize) -> usize {
 }
 
 /// A slice of string views refers to all buffers of its batch, and Arrow IPC would send them all.
-pub(crate) fn compact(batch: RecordBatch) -> Result<RecordBatch, ArrowError> {
+pub fn compact(batch: RecordBatch) -> Result<RecordBatch, ArrowError> {
     if batch
         .columns()
         .iter()

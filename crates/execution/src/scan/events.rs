@@ -22,33 +22,33 @@ use super::{hot, lake};
 use crate::hot::TIER;
 use crate::{HotRange, HotTier, Progress};
 
-pub(crate) use tiers::LAG_EVENTS_MAX;
+pub use tiers::LAG_EVENTS_MAX;
 
 /// The events that a query sees.
 #[derive(Clone, Debug)]
-pub(crate) struct Events {
-    pub(crate) tenant: TenantId,
-    pub(crate) hot: Arc<dyn HotTier>,
-    pub(crate) ranges: Vec<HotRange>,
+pub struct Events {
+    pub tenant: TenantId,
+    pub hot: Arc<dyn HotTier>,
+    pub ranges: Vec<HotRange>,
     /// The positions of the hot tier when the query began.
-    pub(crate) tails: Vec<HotRange>,
-    pub(crate) pinned: Option<View>,
+    pub tails: Vec<HotRange>,
+    pub pinned: Option<View>,
     /// While it is set, `ranges` and `pinned` are not known yet; [`Events::select`] settles them.
-    pub(crate) pending: Option<tiers::Pending>,
+    pub pending: Option<tiers::Pending>,
     /// A time after the last change of the shards' archived events.
-    pub(crate) lake_changed: Option<Instant>,
+    pub lake_changed: Option<Instant>,
     /// The amount read so far.
-    pub(crate) progress: Progress,
+    pub progress: Progress,
     /// Restricts the scan to these files of each table.
-    pub(crate) files: Option<Vec<Vec<FileToRead>>>,
+    pub files: Option<Vec<Vec<FileToRead>>>,
     /// Whether the range of a panel or a rule does not apply, as for links and the table `persons`.
-    pub(crate) is_of_all_time: bool,
+    pub is_of_all_time: bool,
     schema: SchemaRef,
 }
 
 impl Events {
     /// The events that a scan reads; `None` for another table.
-    pub(crate) fn of(scan: &TableScan) -> Option<Self> {
+    pub fn of(scan: &TableScan) -> Option<Self> {
         source_as_provider(&scan.source)
             .ok()?
             .downcast_ref::<Self>()
@@ -56,12 +56,12 @@ impl Events {
     }
 
     /// The pinned tables of the lake.
-    pub(crate) fn tables(&self) -> &[Pinned] {
+    pub fn tables(&self) -> &[Pinned] {
         self.pinned.as_ref().map_or(&[], |view| &view.tables)
     }
 
     /// The part of these events that is in the given hot ranges and files.
-    pub(crate) fn restricted(&self, ranges: Vec<HotRange>, files: Vec<Vec<FileToRead>>) -> Self {
+    pub fn restricted(&self, ranges: Vec<HotRange>, files: Vec<Vec<FileToRead>>) -> Self {
         Self {
             ranges,
             files: Some(files),
@@ -70,7 +70,7 @@ impl Events {
     }
 
     /// Takes the files that [`Events::select`] has found, each with the index of its table.
-    pub(crate) fn take_files(&mut self) -> Vec<(usize, FileToRead)> {
+    pub fn take_files(&mut self) -> Vec<(usize, FileToRead)> {
         let tables = self.files.take().into_iter().flatten().enumerate();
         tables
             .flat_map(|(table, files)| files.into_iter().map(move |file| (table, file)))
@@ -78,7 +78,7 @@ impl Events {
     }
 
     /// Scans both tiers. The result may contain rows that do not satisfy the conditions.
-    pub(crate) async fn plan(
+    pub async fn plan(
         &self,
         state: &dyn Session,
         schema: &SchemaRef,
@@ -139,7 +139,7 @@ impl Events {
 }
 
 /// Every column, and `_tier`.
-pub(crate) fn full_schema() -> SchemaRef {
+pub fn full_schema() -> SchemaRef {
     let columns = schema_of(Column::ALL);
     let tier = Arc::new(Field::new(TIER, DataType::Utf8, false));
     Arc::new(Schema::new(

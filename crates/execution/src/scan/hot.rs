@@ -24,17 +24,17 @@ use ids::Ids;
 use shard::ShardScan;
 
 /// Events of one tenant with these columns.
-pub(crate) struct Scan<'a> {
-    pub(crate) hot: &'a Arc<dyn HotTier>,
-    pub(crate) tenant: &'a TenantId,
-    pub(crate) predicates: &'a Predicates,
-    pub(crate) schema: &'a SchemaRef,
-    pub(crate) progress: &'a Progress,
+pub struct Scan<'a> {
+    pub hot: &'a Arc<dyn HotTier>,
+    pub tenant: &'a TenantId,
+    pub predicates: &'a Predicates,
+    pub schema: &'a SchemaRef,
+    pub progress: &'a Progress,
 }
 
 impl Scan<'_> {
     /// Partitions of about equal length: several for each shard, so that all cores have work.
-    pub(crate) fn plan(&self, ranges: &[HotRange]) -> Plan {
+    pub fn plan(&self, ranges: &[HotRange]) -> Plan {
         let parts = Vec::from_iter(ranges.iter().flat_map(|range| split(*range)));
         if parts.is_empty() {
             return Arc::new(EmptyExec::new(Arc::clone(self.schema)));
@@ -42,7 +42,7 @@ impl Scan<'_> {
         self.in_partitions(&parts, parts.len())
     }
 
-    pub(crate) fn in_partitions(&self, parts: &[HotRange], partitions: usize) -> Plan {
+    pub fn in_partitions(&self, parts: &[HotRange], partitions: usize) -> Plan {
         Arc::new(HotScan {
             parts: parts.iter().map(|part| self.of(part)).collect(),
             predicates: self.predicates.clone(),
@@ -65,14 +65,14 @@ impl Scan<'_> {
 
 /// The leaf of a plan that reads the hot tier.
 #[derive(Debug)]
-pub(crate) struct HotScan {
+pub struct HotScan {
     parts: Vec<ShardScan>,
-    pub(crate) predicates: Predicates,
+    pub predicates: Predicates,
     properties: Arc<PlanProperties>,
 }
 
 impl HotScan {
-    pub(crate) fn ranges(&self) -> impl Iterator<Item = HotRange> {
+    pub fn ranges(&self) -> impl Iterator<Item = HotRange> {
         self.parts.iter().map(|part| HotRange {
             shard: part.shard,
             trimmed: part.request.from_seq,
@@ -80,7 +80,7 @@ impl HotScan {
         })
     }
 
-    pub(crate) fn reads_only_headers(&self) -> bool {
+    pub fn reads_only_headers(&self) -> bool {
         counts::answers(&self.schema())
     }
 }
@@ -122,7 +122,7 @@ impl ExecutionPlan for HotScan {
 }
 
 /// The request for the batches of a range that may satisfy the predicates.
-pub(crate) fn request(tenant: &TenantId, predicates: &Predicates, range: &HotRange) -> HotRequest {
+pub fn request(tenant: &TenantId, predicates: &Predicates, range: &HotRange) -> HotRequest {
     HotRequest {
         from_us: predicates.from_us,
         to_us: predicates.to_us,

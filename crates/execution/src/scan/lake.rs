@@ -4,11 +4,11 @@
 
 mod adapter;
 pub(crate) mod buckets;
-pub(crate) mod conditions;
+pub mod conditions;
 mod counts;
 pub(crate) mod derived;
 mod files;
-pub(crate) mod portable;
+pub mod portable;
 mod read_ahead;
 mod repeated;
 mod source;
@@ -46,7 +46,7 @@ use files::{LakeFiles, Location, bytes_of};
 use source::TenantSource;
 
 /// A scan of each of these snapshots, all in one; `None` when no file of any can hold a wanted row.
-pub(crate) fn plan<'a>(
+pub fn plan<'a>(
     tables: &'a [Pinned],
     files: Vec<Vec<FileToRead>>,
     scan: impl Fn(&'a Pinned) -> Scan<'a>,
@@ -72,12 +72,12 @@ fn union(
 }
 
 /// A scan of a pinned snapshot.
-pub(crate) struct Scan<'a> {
-    pub(crate) pinned: &'a Pinned,
-    pub(crate) tenant: &'a TenantId,
-    pub(crate) predicates: &'a Predicates,
-    pub(crate) schema: &'a SchemaRef,
-    pub(crate) progress: &'a Progress,
+pub struct Scan<'a> {
+    pub pinned: &'a Pinned,
+    pub tenant: &'a TenantId,
+    pub predicates: &'a Predicates,
+    pub schema: &'a SchemaRef,
+    pub progress: &'a Progress,
 }
 
 impl Scan<'_> {

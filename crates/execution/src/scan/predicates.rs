@@ -9,28 +9,28 @@ use watershed_schema::{Column, EventType, actor_hash, key_hash, name_hash};
 
 /// Necessary conditions of a query's rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Predicates {
-    pub(crate) from_us: Option<i64>,
+pub struct Predicates {
+    pub from_us: Option<i64>,
     /// Exclusive.
-    pub(crate) to_us: Option<i64>,
-    pub(crate) event_types: Vec<EventType>,
-    pub(crate) keys: Vec<u64>,
-    pub(crate) names: Vec<u64>,
-    pub(crate) actors: Vec<u64>,
-    pub(crate) not_null: Vec<Column>,
+    pub to_us: Option<i64>,
+    pub event_types: Vec<EventType>,
+    pub keys: Vec<u64>,
+    pub names: Vec<u64>,
+    pub actors: Vec<u64>,
+    pub not_null: Vec<Column>,
     /// For each of these columns, one of the values.
-    pub(crate) ids: Vec<(Column, Vec<String>)>,
+    pub ids: Vec<(Column, Vec<String>)>,
 }
 
 impl Predicates {
     /// All `filters` hold for every wanted row.
-    pub(crate) fn of(filters: &[Expr]) -> Self {
+    pub fn of(filters: &[Expr]) -> Self {
         let mut predicates = Self::default();
         filters.iter().for_each(|filter| predicates.add(filter));
         predicates
     }
 
-    pub(crate) fn type_mask(&self) -> u32 {
+    pub fn type_mask(&self) -> u32 {
         self.event_types
             .iter()
             .fold(0, |mask, kind| mask | kind.mask())

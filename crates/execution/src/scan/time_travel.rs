@@ -16,17 +16,17 @@ use super::events::Events;
 use crate::HotTier;
 
 /// Name of the function.
-pub(crate) const EVENTS_AT: &str = "events_at";
+pub const EVENTS_AT: &str = "events_at";
 
 const NANOS_OF_MILLI: i64 = 1_000_000;
 
 /// The function, for one tenant.
 #[derive(Debug)]
-pub(crate) struct EventsAt {
-    pub(crate) tenant: TenantId,
-    pub(crate) hot: Arc<dyn HotTier>,
+pub struct EventsAt {
+    pub tenant: TenantId,
+    pub hot: Arc<dyn HotTier>,
     /// The newest snapshots, which know the older ones.
-    pub(crate) pinned: Option<View>,
+    pub pinned: Option<View>,
 }
 
 impl TableFunctionImpl for EventsAt {

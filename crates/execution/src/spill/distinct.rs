@@ -16,7 +16,7 @@ use crate::plans::without_alias;
 const VALUE: &str = "_value";
 
 #[derive(Debug)]
-pub(crate) struct DistinctAsGroups;
+pub struct DistinctAsGroups;
 
 impl OptimizerRule for DistinctAsGroups {
     fn name(&self) -> &'static str {

@@ -21,7 +21,7 @@ use super::{Plan, given};
 /// The groups of a chunk may take several times its size, and other operators run meanwhile.
 const CHUNKS_PER_PARTITION: usize = 16;
 
-pub(crate) fn replace(node: &Plan) -> Option<Plan> {
+pub fn replace(node: &Plan) -> Option<Plan> {
     let partial = node.downcast_ref::<AggregateExec>()?;
     let grows = *partial.mode() == AggregateMode::Partial
         && *partial.input_order_mode() == InputOrderMode::Linear
@@ -36,9 +36,9 @@ pub(crate) fn replace(node: &Plan) -> Option<Plan> {
 }
 
 #[derive(Debug)]
-pub(crate) struct InChunks {
+pub struct InChunks {
     input: Plan,
-    pub(crate) partial: Plan,
+    pub partial: Plan,
 }
 
 impl DisplayAs for InChunks {

@@ -69,7 +69,7 @@ pub(super) fn replace(node: &Plan, threads: usize) -> Result<Option<Plan>> {
 }
 
 /// Runs `operator` for each part of the keys of its inputs.
-pub(crate) fn in_parts(operator: Plan, keys: Vec<Keys>, threads: usize) -> Plan {
+pub fn in_parts(operator: Plan, keys: Vec<Keys>, threads: usize) -> Plan {
     Arc::new(InParts {
         properties: unordered(operator.schema(), threads),
         inputs: operator.children().into_iter().cloned().collect(),
@@ -99,12 +99,12 @@ struct Parts {
 type Splitting = Shared<BoxFuture<'static, Result<Arc<Parts>, Arc<DataFusionError>>>>;
 
 #[derive(Debug)]
-pub(crate) struct InParts {
+pub struct InParts {
     /// Describes the work; copies of it are executed.
-    pub(crate) operator: Plan,
+    pub operator: Plan,
     inputs: Vec<Plan>,
     /// For each input.
-    pub(crate) keys: Vec<Keys>,
+    pub keys: Vec<Keys>,
     properties: Arc<PlanProperties>,
     /// Every partition waits for it, and then takes one part after the other.
     parts: OnceLock<Splitting>,

@@ -39,7 +39,7 @@ pub(super) fn replace(node: &Plan) -> Option<Plan> {
     is_large.then(|| external(sort.clone()))
 }
 
-pub(crate) fn external(sort: SortExec) -> Plan {
+pub fn external(sort: SortExec) -> Plan {
     Arc::new(ExternalSort {
         input: Arc::clone(sort.input()),
         sort: Arc::new(sort),
@@ -47,10 +47,10 @@ pub(crate) fn external(sort: SortExec) -> Plan {
 }
 
 #[derive(Debug)]
-pub(crate) struct ExternalSort {
+pub struct ExternalSort {
     input: Plan,
     /// Describes the work; it is not executed.
-    pub(crate) sort: Arc<SortExec>,
+    pub sort: Arc<SortExec>,
 }
 
 impl DisplayAs for ExternalSort {

@@ -39,7 +39,7 @@ const COMPRESSION: usize = 2;
 
 /// The states of one scan.
 #[derive(Debug)]
-pub(crate) struct Gather {
+pub struct Gather {
     pub(super) recipe: Arc<Recipe>,
     pub(super) times: Times,
     pub(super) filter: FileFilter,
@@ -63,7 +63,7 @@ impl Gather {
         })
     }
 
-    pub(crate) fn start(self: Arc<Self>, context: Arc<TaskContext>) -> SendableRecordBatchStream {
+    pub fn start(self: Arc<Self>, context: Arc<TaskContext>) -> SendableRecordBatchStream {
         let mut states = RecordBatchReceiverStream::builder(Arc::clone(&self.recipe.schema), 1);
         let turns = match self.pinned.requests_max() {
             _ if self.is_ahead => 1,

@@ -25,10 +25,10 @@ const IDLE_MAX: Duration = Duration::from_secs(3 * 86_400);
 
 /// The last use of an aggregate whose range ends now.
 #[derive(Clone, Debug)]
-pub(crate) struct Use {
+pub struct Use {
     recipe: Arc<Recipe>,
     filter: FileFilter,
-    pub(crate) time_zone: Option<String>,
+    pub time_zone: Option<String>,
     /// `None` for all time.
     length_us: Option<i64>,
     at: Instant,
@@ -37,7 +37,7 @@ pub(crate) struct Use {
 
 /// The uses of all tenants, the oldest first.
 #[derive(Debug, Default)]
-pub(crate) struct InUse(Mutex<LinkedHashMap<u128, Use>>);
+pub struct InUse(Mutex<LinkedHashMap<u128, Use>>);
 
 impl InUse {
     pub(super) fn note(&self, gather: &Gather, time_zone: Option<&String>) {
@@ -69,7 +69,7 @@ impl InUse {
     }
 
     /// Those that were used twice, and not within `idle`. The others keep their own states ready.
-    pub(crate) fn waiting(&self, idle: Duration) -> Vec<Use> {
+    pub fn waiting(&self, idle: Duration) -> Vec<Use> {
         let mut all = self.0.lock();
         all.retain(|_, one| {
             let length = one
@@ -86,12 +86,12 @@ impl InUse {
 }
 
 impl Use {
-    pub(crate) fn tenant(&self) -> &TenantId {
+    pub fn tenant(&self) -> &TenantId {
         &self.recipe.tenant
     }
 
     /// The states that the same request would need of a table now.
-    pub(crate) async fn again(&self, pinned: &Pinned) -> Result<Gather, LakeError> {
+    pub async fn again(&self, pinned: &Pinned) -> Result<Gather, LakeError> {
         let now_us = chrono::Utc::now().timestamp_micros();
         let from_us = self.length_us.map(|length| now_us.saturating_sub(length));
         let filter = FileFilter {

@@ -25,7 +25,7 @@ static SIGNATURE: LazyLock<Signature> =
     LazyLock::new(|| Signature::variadic_any(Volatility::Immutable));
 
 /// Replaces such an aggregate by a window function, whose last argument is the `FILTER`.
-pub(crate) fn correct(expr: &mut Expr) {
+pub fn correct(expr: &mut Expr) {
     use WindowFrameBound::{Following, Preceding};
     let Expr::WindowFunction(call) = expr else {
         return;
@@ -196,23 +196,5 @@ impl PartitionEvaluator for Evaluator {
         };
         self.held = Some(held);
         result
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use crate::upstream::tests::expect_wrong_rows;
-
-    #[tokio::test]
-    async fn min_outlives_its_frame() {
-        let sql = "SELECT id, min(n) OVER (ORDER BY id ROWS 1 PRECEDING) FROM t";
-        expect_wrong_rows(sql, "1,7 2,3 3,3 4,NULL").await;
-    }
-
-    #[tokio::test]
-    async fn sum_outlives_an_empty_range() {
-        let sql = "SELECT n, sum(n) OVER (ORDER BY n RANGE BETWEEN 3 PRECEDING AND 1 PRECEDING) \
-                   FROM (VALUES (1), (4), (9), (10)) v(n)";
-        expect_wrong_rows(sql, "1,NULL 10,9 4,1 9,NULL").await;
     }
 }

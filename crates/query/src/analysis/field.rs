@@ -6,7 +6,7 @@ use datafusion::prelude::{coalesce, col, lit};
 use watershed_schema::{Column, Kind};
 
 use super::FIELD_BYTES_MAX;
-use crate::functions::json_case::COMPUTED_JSON;
+use crate::functions::json_syntax::COMPUTED_JSON;
 use crate::functions::{JSON_GET, JSON_NUMBER};
 use crate::messages::closest;
 use crate::{QueryError, computed};

@@ -3,6 +3,7 @@
 use arrow::array::{AsArray as _, RecordBatch};
 use arrow::datatypes::Int64Type;
 use datafusion::execution::memory_pool::MemoryConsumer;
+use futures::future::BoxFuture;
 
 use datafusion::prelude::DataFrame;
 use futures::StreamExt as _;
@@ -35,23 +36,25 @@ pub trait Analysis: Sync {
 
 impl Engine {
     /// The result is returned in one piece, so the analysis can start again at any point.
-    pub async fn analyse<A: Analysis>(
-        &self,
-        tenant: &TenantId,
+    pub fn analyse<'a, A: Analysis>(
+        &'a self,
+        tenant: &'a TenantId,
         now_us: i64,
-        analysis: &A,
-        range: &Range,
-    ) -> Result<(A::Fold, proto::Coverage), QueryError> {
-        let mut attempts = Attempts::begin();
-        loop {
-            match Box::pin(self.once(tenant, analysis)).await {
-                Err(error) if attempts.should_retry(&error) => {}
-                Err(error) => return Err(error),
-                Ok((fold, source, (events, hot))) => {
-                    return Ok((fold, source.coverage(range, now_us, events, hot)));
+        analysis: &'a A,
+        range: &'a Range,
+    ) -> BoxFuture<'a, Result<(A::Fold, proto::Coverage), QueryError>> {
+        Box::pin(async move {
+            let mut attempts = Attempts::begin();
+            loop {
+                match self.once(tenant, analysis).await {
+                    Err(error) if attempts.should_retry(&error) => {}
+                    Err(error) => return Err(error),
+                    Ok((fold, source, (events, hot))) => {
+                        return Ok((fold, source.coverage(range, now_us, events, hot)));
+                    }
                 }
             }
-        }
+        })
     }
 
     async fn once<A: Analysis>(
@@ -61,7 +64,7 @@ impl Engine {
     ) -> Result<(A::Fold, Source, (u64, u64)), QueryError> {
         let memory_bytes = self.limits.memory_bytes;
         let of = |error| QueryError::of(error, memory_bytes);
-        let source = Box::pin(Source::pin(self, tenant, analysis.needs())).await?;
+        let source = Source::pin(self, tenant, analysis.needs()).await?;
         let held =
             MemoryConsumer::new("answer").register(&source.session.runtime_env().memory_pool);
         let plan = Executable::of(analysis.plan(&source)?).await.map_err(of)?;

@@ -187,7 +187,7 @@ impl Engine {
             .and_then(|rows| rows.filter(condition.and(column(Column::ActorId).is_not_null())))
             .and_then(|rows| rows.select(columns))
             .map_err(of)?;
-        let plan = Box::pin(Executable::of(plan)).await.map_err(of)?;
+        let plan = Executable::of(plan).await.map_err(of)?;
         let mut rows = plan.execute().map_err(of)?;
         while let Some(batch) = rows.try_next().await.map_err(of)? {
             if add(&mut known.links, &batch) {

@@ -2,10 +2,12 @@
 
 use std::io;
 
+use futures::future::BoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
+use watershed_schema::NodeId;
 
 use super::messages::{self, Opening, SILENCE_MAX, receive, send};
 use super::shares::rank;
@@ -36,13 +38,8 @@ impl Engine {
         let request = encode(&request()?)
             .ok()
             .filter(|bytes| bytes.len() <= BYTES_MAX)?;
-        let ask = async {
-            let mut connection =
-                messages::open(distribution, node, &Opening::Errand(request)).await?;
-            decode(&receive::<Vec<u8>>(&mut connection).await?)
-        };
-        let answer = timeout(SILENCE_MAX, Box::pin(ask)).await;
-        let answer = answer.unwrap_or_else(|late| Err(late.into()));
+        let answer = exchange(distribution, node, request).await;
+        let answer = answer.and_then(|bytes| decode(&bytes));
         answer
             .inspect_err(|reason| tracing::debug!(%reason, "another node has not run an errand"))
             .ok()
@@ -55,6 +52,19 @@ impl Engine {
         *self.distribution.as_ref()?.errands.lock() = Some(sender);
         Some(receiver)
     }
+}
+
+/// Not generic, so that it is compiled in this crate alone.
+fn exchange(
+    distribution: &Distribution,
+    node: NodeId,
+    request: Vec<u8>,
+) -> BoxFuture<'_, io::Result<Vec<u8>>> {
+    let exchange = async move {
+        let mut connection = messages::open(distribution, node, &Opening::Errand(request)).await?;
+        receive::<Vec<u8>>(&mut connection).await
+    };
+    Box::pin(async move { timeout(SILENCE_MAX, exchange).await? })
 }
 
 impl Errand {

@@ -3,13 +3,17 @@
 //! The deadline is watched on the caller's runtime, so the client gets its response on time even if
 //! the work is slow to stop.
 
+use std::any::Any;
+use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::TryFutureExt as _;
 use futures::future::BoxFuture;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio_util::task::AbortOnDropHandle;
 use watershed_lake::LakeError;
 use watershed_lake::storage::health;
 use watershed_memory::{Purpose, request};
@@ -25,22 +29,30 @@ const EVICTION_WAIT: Duration = Duration::from_secs(1);
 /// The time that a query has to finish when the node shuts down.
 const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
 
+/// The result of any work. With one type, the tasks are compiled once and in this crate.
+type Output = Box<dyn Any + Send>;
+type Work = BoxFuture<'static, Result<Output, QueryError>>;
+
 /// Work on the query threads. Dropping it cancels the work.
 pub(crate) struct Running<T> {
-    supervisor: JoinHandle<Result<T, QueryError>>,
+    supervisor: AbortOnDropHandle<Result<Output, QueryError>>,
     pub(crate) scope: Arc<Scope>,
+    output: PhantomData<fn() -> T>,
 }
 
-impl<T> Running<T> {
-    pub(crate) async fn result(mut self) -> Result<T, QueryError> {
-        (&mut self.supervisor).await.map_err(QueryError::internal)?
+impl<T: 'static> Running<T> {
+    pub(crate) async fn result(self) -> Result<T, QueryError> {
+        let output = self.supervisor.await.map_err(QueryError::internal)??;
+        Ok(*output
+            .downcast()
+            .expect("invariant: the work returns a `T`"))
     }
 }
 
-impl<T> Drop for Running<T> {
-    fn drop(&mut self) {
-        self.supervisor.abort();
-    }
+fn erased<T: Send + 'static>(
+    work: impl Future<Output = Result<T, QueryError>> + Send + 'static,
+) -> Work {
+    Box::pin(work.map_ok(|output| Box::new(output) as Output))
 }
 
 struct CancelOnDrop<T> {
@@ -71,7 +83,20 @@ impl Engine {
         deadline: Duration,
         work: impl Future<Output = Result<T, QueryError>> + Send + 'static,
     ) -> Running<T> {
-        let work: BoxFuture<'static, _> = Box::pin(work);
+        let (supervisor, scope) = self.supervise(purpose, deadline, erased(work));
+        Running {
+            supervisor,
+            scope,
+            output: PhantomData,
+        }
+    }
+
+    fn supervise(
+        &self,
+        purpose: Purpose,
+        deadline: Duration,
+        work: Work,
+    ) -> (AbortOnDropHandle<Result<Output, QueryError>>, Arc<Scope>) {
         let (start, spill_deadline) = (start_for(deadline), self.spill_deadline.max(deadline));
         let request = request::Scope::current();
         let scope = Scope::new(
@@ -127,7 +152,7 @@ impl Engine {
                 }
             })
         });
-        Running { supervisor, scope }
+        (AbortOnDropHandle::new(supervisor), scope)
     }
 
     /// Runs a query whose result is returned in one piece.
@@ -159,28 +184,32 @@ impl Engine {
     ///
     /// # Errors
     /// Those of `step`, or a limit that it exceeds.
-    pub async fn run_stream_step<T: Send + 'static>(
+    pub fn run_stream_step<T: Send + 'static>(
         &self,
         step: impl Future<Output = Result<T, QueryError>> + Send + 'static,
-    ) -> Result<T, QueryError> {
-        self.spawn(Purpose::Stream, self.limits.deadline, step)
-            .result()
-            .await
+    ) -> BoxFuture<'_, Result<T, QueryError>> {
+        Box::pin(async move {
+            self.spawn(Purpose::Stream, self.limits.deadline, step)
+                .result()
+                .await
+        })
     }
 
     /// Waits until fewer than the maximum number of queries are running.
-    pub(crate) async fn admit(&self) -> Result<OwnedSemaphorePermit, QueryError> {
-        let mut slot = std::pin::pin!(Arc::clone(&self.slots).acquire_owned());
-        for _ in 0..QUEUE_WAIT.as_secs() / EVICTION_WAIT.as_secs() {
-            if let Ok(slot) = timeout(EVICTION_WAIT, &mut slot).await {
-                return slot.map_err(QueryError::internal);
+    pub(crate) fn admit(&self) -> BoxFuture<'_, Result<OwnedSemaphorePermit, QueryError>> {
+        Box::pin(async move {
+            let mut slot = std::pin::pin!(Arc::clone(&self.slots).acquire_owned());
+            for _ in 0..QUEUE_WAIT.as_secs() / EVICTION_WAIT.as_secs() {
+                if let Ok(slot) = timeout(EVICTION_WAIT, &mut slot).await {
+                    return slot.map_err(QueryError::internal);
+                }
+                if health::is_stalled() {
+                    self.eviction.notify_one();
+                }
             }
-            if health::is_stalled() {
-                self.eviction.notify_one();
-            }
-        }
-        Err(QueryError::Busy {
-            limit: self.concurrency,
+            Err(QueryError::Busy {
+                limit: self.concurrency,
+            })
         })
     }
 }

@@ -1,15 +1,14 @@
 //! The allowed form of a live query: aggregates, WHERE and GROUP BY. Other clauses are refused by name before planning.
 
-use std::ops::ControlFlow;
-
 use datafusion::sql::parser::Statement as Parsed;
 use datafusion::sql::sqlparser::ast::{
     Expr, GroupByExpr, ObjectNamePart, Query, Select, SetExpr, Statement, TableFactor,
-    TableWithJoins, Visit, Visitor,
+    TableWithJoins,
 };
 
 use crate::QueryError;
 use crate::sql::syntax;
+use crate::walk::{self, Node};
 
 /// Checks that `sql` is one `SELECT … FROM events [WHERE …] [GROUP BY …]`.
 ///
@@ -108,37 +107,18 @@ fn first<const N: usize>(clauses: [(bool, &'static str); N]) -> Option<&'static 
 }
 
 fn inner_clause(query: &Query) -> Option<&'static str> {
-    match query.visit(&mut Inside { queries: 0 }) {
-        ControlFlow::Break(clause) => Some(clause),
-        ControlFlow::Continue(()) => None,
-    }
-}
-
-struct Inside {
-    queries: usize,
-}
-
-impl Visitor for Inside {
-    type Break = &'static str;
-
-    fn pre_visit_query(&mut self, _: &Query) -> ControlFlow<Self::Break> {
-        self.queries += 1;
-        if self.queries > 1 {
-            ControlFlow::Break("a query inside")
-        } else {
-            ControlFlow::Continue(())
+    let mut queries = 0;
+    walk::find(query, |node| match node {
+        Node::BeforeQuery(_) => {
+            queries += 1;
+            (queries > 1).then_some("a query inside")
         }
-    }
-
-    fn pre_visit_expr(&mut self, expression: &Expr) -> ControlFlow<Self::Break> {
-        match expression {
-            Expr::Function(function) if function.over.is_some() => ControlFlow::Break("OVER"),
-            Expr::Rollup(_) => ControlFlow::Break("ROLLUP"),
-            Expr::Cube(_) => ControlFlow::Break("CUBE"),
-            Expr::GroupingSets(_) => ControlFlow::Break("GROUPING SETS"),
-            _ => ControlFlow::Continue(()),
-        }
-    }
+        Node::BeforeExpr(Expr::Function(function)) if function.over.is_some() => Some("OVER"),
+        Node::BeforeExpr(Expr::Rollup(_)) => Some("ROLLUP"),
+        Node::BeforeExpr(Expr::Cube(_)) => Some("CUBE"),
+        Node::BeforeExpr(Expr::GroupingSets(_)) => Some("GROUPING SETS"),
+        _ => None,
+    })
 }
 
 #[cfg(test)]

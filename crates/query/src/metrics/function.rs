@@ -18,13 +18,12 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::PartitionStream;
 use futures::{FutureExt as _, TryStreamExt as _, stream};
 use watershed_documents::duration::prometheus_ms;
+use watershed_execution::metrics::{Charged, PromQuery, Reader, evaluate};
 use watershed_promql::{Answer, NAME, Query, Series, Steps, Value};
 use watershed_schema::arrow::data_type;
 use watershed_schema::{Kind, TenantId};
 use watershed_series::json;
 
-use super::reader::Reader;
-use super::{Charged, PromQuery, evaluate};
 use crate::Engine;
 use crate::runtime::Scope;
 
@@ -143,8 +142,8 @@ impl PartitionStream for Call {
     fn execute(&self, context: Arc<TaskContext>) -> SendableRecordBatchStream {
         let (PromqlFunction { engine, tenant }, query) = (self.0.clone(), self.1.clone());
         let (pool, time_ms) = (Arc::clone(context.memory_pool()), query.steps.start_ms);
-        let answer = Reader::run(engine, tenant, pool, move |reader| {
-            evaluate::run(reader, query.clone()).boxed()
+        let answer = Reader::run(engine.backend(), tenant, pool, move |reader| {
+            evaluate::run(reader, query.clone())
         });
         let rows = stream::once(answer.boxed()).map_err(|error| Scope::current().fail(error));
         let rows = rows
@@ -161,10 +160,7 @@ fn batches(
     answer: Charged<Answer>,
     time_ms: i64,
 ) -> impl Iterator<Item = Result<RecordBatch>> + Send {
-    let Charged {
-        value: answer,
-        _memory: memory,
-    } = answer;
+    let (answer, memory) = answer.into_parts();
     let series = match answer.value {
         Value::Vector(series) | Value::Matrix(series) => series,
         Value::Scalar(value) => {

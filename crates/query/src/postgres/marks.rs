@@ -5,93 +5,85 @@
 
 mod target;
 
-use std::ops::ControlFlow;
-
 use datafusion::sql::sqlparser::ast::{
     AccessExpr, BinaryOperator, CastKind, CeilFloorKind, DateTimeField, Expr, Function, Ident,
     Interval, NamedWindowExpr, ObjectName, Query, Select, SelectItem, SetExpr, Statement,
-    TrimWhereField, UnaryOperator, Value, VisitMut as _, VisitorMut, WindowFrameBound, WindowSpec,
-    WindowType,
+    TrimWhereField, UnaryOperator, Value, WindowFrameBound, WindowSpec, WindowType,
 };
 
 use self::target::Target;
 use super::tree::{self, take};
 use super::typing::{self, Mark};
 use crate::QueryError;
+use crate::walk::{self, NodeMut};
 
 pub(super) fn insert(statement: &mut Statement) -> Result<(), QueryError> {
-    statement
-        .visit(&mut Marker)
-        .break_value()
-        .map_or(Ok(()), Err)
+    walk::try_change(statement, |node| {
+        match node {
+            NodeMut::BeforeSelect(select) => before_select(select),
+            NodeMut::AfterSelect(select) => after_select(select),
+            NodeMut::BeforeQuery(query) => before_query(query),
+            NodeMut::AfterExpr(expr) => after_expr(expr)?,
+            _ => {}
+        }
+        Ok(())
+    })
 }
 
-struct Marker;
-
-type Flow = ControlFlow<QueryError>;
-
-impl VisitorMut for Marker {
-    type Break = QueryError;
-
-    fn pre_visit_select(&mut self, select: &mut Select) -> Flow {
-        for value in values(select) {
-            if matches!(value, Expr::Function(call) if tree::parts(&call.name) == ["generate_series"])
-            {
-                *value = tree::template("unnest($1)", [take(value)]);
-            }
+fn before_select(select: &mut Select) {
+    for value in values(select) {
+        if matches!(value, Expr::Function(call) if tree::parts(&call.name) == ["generate_series"]) {
+            *value = tree::template("unnest($1)", [take(value)]);
         }
-        Flow::Continue(())
     }
+}
 
-    fn post_visit_select(&mut self, select: &mut Select) -> Flow {
-        for window in &mut select.named_window {
-            if let NamedWindowExpr::WindowSpec(window) = &mut window.1 {
-                unmark_frame(window);
-            }
-        }
-        values(select).for_each(mark_number);
-        Flow::Continue(())
-    }
-
-    fn pre_visit_query(&mut self, query: &mut Query) -> Flow {
-        let SetExpr::Values(values) = &mut *query.body else {
-            return Flow::Continue(());
-        };
-        // DataFusion finds no common type for our numerics.
-        for column in 0..values.rows.first().map_or(0, |row| row.len()) {
-            let has_fraction =
-                |cell: &Expr| number(cell).is_some_and(|text| text.parse::<i64>().is_err());
-            let is_numeric = values
-                .rows
-                .iter()
-                .filter_map(|row| row.get(column))
-                .any(has_fraction);
-            for cell in values.rows.iter_mut().filter_map(|row| row.get_mut(column)) {
-                if number(cell).is_some() {
-                    *cell = marked(
-                        if is_numeric {
-                            Mark::Cast("numeric")
-                        } else {
-                            Mark::Value
-                        },
-                        take(cell),
-                    );
-                }
-            }
-        }
-        Flow::Continue(())
-    }
-
-    fn post_visit_expr(&mut self, expr: &mut Expr) -> Flow {
-        if let Expr::Function(Function {
-            over: Some(WindowType::WindowSpec(window)),
-            ..
-        }) = expr
-        {
+fn after_select(select: &mut Select) {
+    for window in &mut select.named_window {
+        if let NamedWindowExpr::WindowSpec(window) = &mut window.1 {
             unmark_frame(window);
         }
-        mark(expr).map_or_else(Flow::Break, Flow::Continue)
     }
+    values(select).for_each(mark_number);
+}
+
+fn before_query(query: &mut Query) {
+    let SetExpr::Values(values) = &mut *query.body else {
+        return;
+    };
+    // DataFusion finds no common type for our numerics.
+    for column in 0..values.rows.first().map_or(0, |row| row.len()) {
+        let has_fraction =
+            |cell: &Expr| number(cell).is_some_and(|text| text.parse::<i64>().is_err());
+        let is_numeric = values
+            .rows
+            .iter()
+            .filter_map(|row| row.get(column))
+            .any(has_fraction);
+        for cell in values.rows.iter_mut().filter_map(|row| row.get_mut(column)) {
+            if number(cell).is_some() {
+                *cell = marked(
+                    if is_numeric {
+                        Mark::Cast("numeric")
+                    } else {
+                        Mark::Value
+                    },
+                    take(cell),
+                );
+            }
+        }
+    }
+}
+
+fn after_expr(expr: &mut Expr) -> Result<(), QueryError> {
+    if let Expr::Function(Function {
+        over: Some(WindowType::WindowSpec(window)),
+        ..
+    }) = expr
+    {
+        unmark_frame(window);
+    }
+    mark(expr)
 }
 
 fn values(select: &mut Select) -> impl Iterator<Item = &mut Expr> {

@@ -4,51 +4,42 @@
 //! the first NUL.
 
 use std::collections::HashSet;
-use std::convert::Infallible;
-use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     AccessExpr, Distinct, Expr, GroupByExpr, Ident, OrderByKind, Query, Select, SelectItem,
-    SetExpr, Statement, VisitMut as _, VisitorMut,
+    SetExpr, Statement,
 };
 
 use super::tree;
+use crate::walk::{self, NodeMut};
 
 /// `is_result` is false below `EXPLAIN`.
-pub(super) fn assign(statement: &mut Statement, is_result: bool) {
-    let ControlFlow::<Infallible>::Continue(()) = statement.visit(&mut Namer { is_result });
+pub(super) fn assign(statement: &mut Statement, mut is_result: bool) {
+    walk::change(statement, |node| match node {
+        // Only the columns of the first query are sent.
+        NodeMut::BeforeQuery(query) => in_query(query, std::mem::take(&mut is_result)),
+        NodeMut::BeforeSelect(select) => {
+            if let GroupByExpr::Expressions(keys, _) = &mut select.group_by {
+                keys.iter_mut().for_each(remove_parentheses);
+            }
+        }
+        _ => {}
+    });
 }
 
-struct Namer {
-    /// Whether the next query is the one whose columns are sent.
-    is_result: bool,
-}
-
-impl VisitorMut for Namer {
-    type Break = Infallible;
-
-    fn pre_visit_query(&mut self, query: &mut Query) -> ControlFlow<Infallible> {
-        match std::mem::take(&mut self.is_result) {
-            true => in_body(&mut query.body, true),
-            false => in_subquery(&mut query.body),
-        }
-        if let Some(OrderByKind::Expressions(keys)) =
-            query.order_by.as_mut().map(|order| &mut order.kind)
-        {
-            keys.iter_mut()
-                .for_each(|key| remove_parentheses(&mut key.expr));
-        }
-        order_by_names(query);
-        order_by_derived_names(query);
-        ControlFlow::Continue(())
+fn in_query(query: &mut Query, is_result: bool) {
+    match is_result {
+        true => in_body(&mut query.body, true),
+        false => in_subquery(&mut query.body),
     }
-
-    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<Infallible> {
-        if let GroupByExpr::Expressions(keys, _) = &mut select.group_by {
-            keys.iter_mut().for_each(remove_parentheses);
-        }
-        ControlFlow::Continue(())
+    if let Some(OrderByKind::Expressions(keys)) =
+        query.order_by.as_mut().map(|order| &mut order.kind)
+    {
+        keys.iter_mut()
+            .for_each(|key| remove_parentheses(&mut key.expr));
     }
+    order_by_names(query);
+    order_by_derived_names(query);
 }
 
 /// A position or the name of a result column is that also in parentheses.

@@ -1,15 +1,14 @@
 //! Puts the values of parameters into the syntax tree, where they act like constants of their types.
 
-use std::ops::ControlFlow;
-
 use arrow::datatypes::{DataType, Field};
 use datafusion::logical_expr::Expr as Planned;
-use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr, Statement, VisitMut as _, VisitorMut};
+use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr, Statement};
 use watershed_pgtypes::Type;
 
 use super::{names, tree};
 use crate::QueryError;
 use crate::error::within;
+use crate::walk::{self, NodeMut};
 
 const BOUND_BYTES_MAX: usize = 8 << 20;
 /// The share of that limit for a value or an element, besides its text.
@@ -27,8 +26,11 @@ pub struct Parameter {
 }
 
 pub(super) fn insert(statement: &mut Statement, values: &[Parameter]) -> Result<(), QueryError> {
-    let visited = statement.visit(&mut Binder { values, bytes: 0 });
-    visited.break_value().map_or(Ok(()), Err)
+    let mut binder = Binder { values, bytes: 0 };
+    walk::try_change(statement, |node| match node {
+        NodeMut::BeforeExpr(expr) => binder.bind(expr),
+        _ => Ok(()),
+    })
 }
 
 struct Binder<'a> {
@@ -56,12 +58,8 @@ impl Binder<'_> {
             *other = tree::cast(tree::text(text), kind);
         }
     }
-}
 
-impl VisitorMut for Binder<'_> {
-    type Break = QueryError;
-
-    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<QueryError> {
+    fn bind(&mut self, expr: &mut Expr) -> Result<(), QueryError> {
         use BinaryOperator::{Gt, GtEq, Lt, LtEq};
         match expr {
             Expr::BinaryOp {
@@ -80,7 +78,7 @@ impl VisitorMut for Binder<'_> {
             _ => {}
         }
         let Some(value) = tree::placeholder(expr).and_then(|index| self.values.get(index)) else {
-            return ControlFlow::Continue(());
+            return Ok(());
         };
         let (text, kind) = (
             value.text.as_deref(),
@@ -90,19 +88,17 @@ impl VisitorMut for Binder<'_> {
             .filter(|_| matches!(kind, Type::Array(_)))
             .map_or(0, |text| text.matches(',').count());
         self.bytes += VALUE_BYTES * (1 + elements) + text.map_or(0, str::len);
-        if let Err(error) = within(
+        within(
             self.bytes,
             BOUND_BYTES_MAX,
             "bytes of parameters, counting each use",
-        ) {
-            return ControlFlow::Break(error);
-        }
+        )?;
         *expr = match (kind, text) {
             (Type::Text, Some(text)) => tree::text(text),
             (Type::Text, None) => tree::cast(tree::null(), "unknown"),
             _ => tree::cast(text.map_or_else(tree::null, tree::text), &kind.name()),
         };
-        ControlFlow::Continue(())
+        Ok(())
     }
 }
 

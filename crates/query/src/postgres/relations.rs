@@ -4,20 +4,18 @@
 //! Those catalogs are empty here, so a `SELECT` that needs a row of one is replaced by its columns.
 
 use std::collections::HashSet;
-use std::convert::Infallible;
-use std::ops::ControlFlow;
 
 use datafusion::execution::SessionState;
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, Expr, FunctionArguments, GroupByExpr, Ident, JoinOperator, LimitClause,
     ObjectName, Query, Select, SelectItem, SetExpr, Statement, TableAlias, TableAliasColumnDef,
-    TableFactor, TableWithJoins, Visit, VisitMut, Visitor, VisitorMut, visit_expressions_mut,
-    visit_relations,
+    TableFactor, TableWithJoins,
 };
 
 use super::variables::Variables;
 use super::{catalog, expressions, names, tree};
 use crate::QueryError;
+use crate::walk::{self, Node, NodeMut};
 
 /// Grafana's way to list the schemas of `search_path`.
 const SEARCH_PATH: &str = "CASE WHEN TRIM(s[i]) = '\"$user\"' THEN user ELSE TRIM(s[i]) END";
@@ -33,14 +31,11 @@ pub(super) fn translate(
     variables: &Variables,
     state: &SessionState,
 ) -> Result<(), QueryError> {
-    let found = visit_relations(statement, |name| {
-        let is_catalog = |part: &String| part.starts_with("pg_") || part == "information_schema";
-        match tree::parts(name).iter().any(is_catalog) {
-            true => ControlFlow::Break(()),
-            false => ControlFlow::Continue(()),
-        }
-    });
-    let reads_catalog = found.is_break();
+    let is_catalog = |part: &String| part.starts_with("pg_") || part == "information_schema";
+    let reads_catalog = walk::any(
+        statement,
+        |node| matches!(node, Node::TableName(name) if tree::parts(name).iter().any(is_catalog)),
+    );
     let mut translator = Translator {
         variables,
         state,
@@ -49,8 +44,18 @@ pub(super) fn translate(
         reads_type_functions: reads_catalog && compare_functions_by_name(statement),
         added_bytes: 0,
     };
-    let visited = VisitMut::visit(statement, &mut translator);
-    visited.break_value().map_or(Ok(()), Err)
+    walk::try_change(statement, |node| {
+        match node {
+            NodeMut::BeforeQuery(query) => translator.before_query(query),
+            NodeMut::AfterTable(table) => translator.after_table(table),
+            NodeMut::BeforeExpr(expr) => translator.before_expr(expr),
+            NodeMut::AfterExpr(expr) => translator.after_expr(expr)?,
+            NodeMut::AfterSelect(select) => translator.after_select(select),
+            NodeMut::AfterQuery(query) => translator.after_query(query),
+            _ => {}
+        }
+        Ok(())
+    })
 }
 
 struct Translator<'a> {
@@ -63,12 +68,8 @@ struct Translator<'a> {
     added_bytes: usize,
 }
 
-type Flow = ControlFlow<QueryError>;
-
-impl VisitorMut for Translator<'_> {
-    type Break = QueryError;
-
-    fn pre_visit_query(&mut self, query: &mut Query) -> Flow {
+impl Translator<'_> {
+    fn before_query(&mut self, query: &mut Query) {
         let is_recursive = query.with.as_ref().is_some_and(|with| with.recursive);
         for table in query.with.iter_mut().flat_map(|with| &mut with.cte_tables) {
             self.own_names.insert(tree::folded(&table.alias.name));
@@ -84,15 +85,14 @@ impl VisitorMut for Translator<'_> {
         {
             *limit = Some(fetch.quantity.unwrap_or_else(|| tree::number(1)));
         }
-        Flow::Continue(())
     }
 
-    fn post_visit_table_factor(&mut self, table: &mut TableFactor) -> Flow {
+    fn after_table(&self, table: &mut TableFactor) {
         let TableFactor::Table {
             name, alias, args, ..
         } = table
         else {
-            return Flow::Continue(());
+            return;
         };
         let mut parts = tree::parts(name);
         if parts.len() == 3 && parts[0] == self.variables.database {
@@ -113,10 +113,9 @@ impl VisitorMut for Translator<'_> {
             (*name, *args) = (ObjectName::from(vec![Ident::with_quote('"', path)]), None);
             alias.get_or_insert_with(|| alias_of(last));
         }
-        Flow::Continue(())
     }
 
-    fn pre_visit_expr(&mut self, expr: &mut Expr) -> Flow {
+    fn before_expr(&self, expr: &mut Expr) {
         match expr {
             Expr::Case { conditions, .. } if self.reads_catalog => {
                 // There are no domains and no composite types.
@@ -151,18 +150,16 @@ impl VisitorMut for Translator<'_> {
             }
             _ => {}
         }
-        Flow::Continue(())
     }
 
-    fn post_visit_expr(&mut self, expr: &mut Expr) -> Flow {
+    fn after_expr(&mut self, expr: &mut Expr) -> Result<(), QueryError> {
         if self.reads_catalog {
             self.simplify(expr);
         }
         expressions::translate(expr, self.variables, &mut self.added_bytes)
-            .map_or_else(Flow::Break, Flow::Continue)
     }
 
-    fn post_visit_select(&mut self, select: &mut Select) -> Flow {
+    fn after_select(&self, select: &mut Select) {
         if self.reads_catalog
             && self.is_empty_select(select)
             && let Some(columns) = null_columns(select)
@@ -171,18 +168,14 @@ impl VisitorMut for Translator<'_> {
             *select = *empty;
             select.projection = columns;
         }
-        Flow::Continue(())
     }
 
-    fn post_visit_query(&mut self, query: &mut Query) -> Flow {
+    fn after_query(&self, query: &mut Query) {
         if self.reads_catalog && self.is_empty(&query.body) {
             query.order_by = None;
         }
-        Flow::Continue(())
     }
-}
 
-impl Translator<'_> {
     fn simplify(&self, expr: &mut Expr) {
         *expr = match expr {
             Expr::Subquery(query) if self.is_empty(&query.body) => tree::null(),
@@ -226,11 +219,23 @@ impl Translator<'_> {
     }
 
     fn has_aggregate(&self, select: &Select) -> bool {
-        let mut search = AggregateSearch {
-            state: self.state,
-            depth: 0,
+        // Aggregates of subqueries do not count.
+        let mut depth = 0_usize;
+        let is_aggregate = |name: String| {
+            name.ends_with("_agg") || self.state.aggregate_functions().contains_key(&name)
         };
-        Visit::visit(&select.projection, &mut search).is_break() || select.having.is_some()
+        select.having.is_some()
+            || walk::any(&select.projection, |node| {
+                match node {
+                    Node::BeforeQuery(_) => depth += 1,
+                    Node::AfterQuery => depth -= 1,
+                    Node::BeforeExpr(Expr::Function(call)) if depth == 0 && call.over.is_none() => {
+                        return tree::parts(&call.name).pop().is_some_and(is_aggregate);
+                    }
+                    _ => {}
+                }
+                false
+            })
     }
 
     fn is_empty(&self, body: &SetExpr) -> bool {
@@ -286,38 +291,6 @@ impl Translator<'_> {
     }
 }
 
-/// Finds a call of an aggregate outside subqueries.
-struct AggregateSearch<'a> {
-    state: &'a SessionState,
-    depth: usize,
-}
-
-impl Visitor for AggregateSearch<'_> {
-    type Break = ();
-
-    fn pre_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
-        self.depth += 1;
-        ControlFlow::Continue(())
-    }
-
-    fn post_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
-        self.depth -= 1;
-        ControlFlow::Continue(())
-    }
-
-    fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
-        if let Expr::Function(call) = expr
-            && self.depth == 0
-            && call.over.is_none()
-            && let Some(name) = tree::parts(&call.name).pop()
-            && (name.ends_with("_agg") || self.state.aggregate_functions().contains_key(&name))
-        {
-            return ControlFlow::Break(());
-        }
-        ControlFlow::Continue(())
-    }
-}
-
 /// The last part of the name of a column.
 fn column(expr: &Expr) -> Option<String> {
     match expr {
@@ -335,8 +308,8 @@ fn compare_functions_by_name(statement: &mut Statement) -> bool {
             ["typinput", "typoutput", "typreceive", "typsend"].contains(&&*name)
         })
     };
-    let ControlFlow::<Infallible>::Continue(()) = visit_expressions_mut(statement, |expr| {
-        if let Expr::BinaryOp { left, right, .. } = expr
+    walk::change(statement, |node| {
+        if let NodeMut::AfterExpr(Expr::BinaryOp { left, right, .. }) = node
             && (is_function(left) || is_function(right))
         {
             match if is_function(left) {
@@ -355,7 +328,6 @@ fn compare_functions_by_name(statement: &mut Statement) -> bool {
                 _ => {}
             }
         }
-        ControlFlow::Continue(())
     });
     is_joined
 }

@@ -1,15 +1,13 @@
 //! Small helpers that build and inspect parts of a syntax tree.
 
-use std::convert::Infallible;
-use std::ops::ControlFlow;
-
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr,
-    FunctionArgumentList, FunctionArguments, Ident, ObjectName, Query, Value, VisitMut,
-    visit_expressions_mut,
+    FunctionArgumentList, FunctionArguments, Ident, ObjectName, Query, Value,
 };
 use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::parser::{Parser, ParserError};
+
+use crate::walk::{self, NodeMut, Tree};
 
 /// An expression of ours, with each `$n` replaced by an argument. It uses each at most once.
 pub(super) fn template(sql: &str, arguments: impl IntoIterator<Item = Expr>) -> Expr {
@@ -18,10 +16,10 @@ pub(super) fn template(sql: &str, arguments: impl IntoIterator<Item = Expr>) -> 
 
 /// Like [`template`], for a query.
 pub(super) fn query(sql: &str, arguments: impl IntoIterator<Item = Expr>) -> Box<Query> {
-    filled(sql, |parser| parser.parse_query(), arguments)
+    Box::new(filled(sql, |parser| Ok(*parser.parse_query()?), arguments))
 }
 
-fn filled<T: VisitMut>(
+fn filled<T: Tree>(
     sql: &str,
     parse: impl FnOnce(&mut Parser<'_>) -> Result<T, ParserError>,
     arguments: impl IntoIterator<Item = Expr>,
@@ -30,11 +28,12 @@ fn filled<T: VisitMut>(
     let parsed = parser.and_then(|mut parser| parse(&mut parser));
     let mut tree = parsed.expect("invariant: templates are valid");
     let mut arguments: Vec<_> = arguments.into_iter().collect();
-    let ControlFlow::<Infallible>::Continue(()) = visit_expressions_mut(&mut tree, |expr| {
-        if let Some(index) = placeholder(expr) {
+    walk::change(&mut tree, |node| {
+        if let NodeMut::AfterExpr(expr) = node
+            && let Some(index) = placeholder(expr)
+        {
             *expr = arguments.get_mut(index).map_or_else(null, take);
         }
-        ControlFlow::Continue(())
     });
     tree
 }

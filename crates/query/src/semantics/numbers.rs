@@ -14,8 +14,8 @@ use datafusion::logical_expr::{
     Projection, WindowFunctionDefinition,
 };
 
-use super::checked_sum::CHECKED_SUM;
 use crate::functions::Internal;
+use crate::functions::checked_sum::CHECKED_SUM;
 use crate::plans::{compared, literal, replace};
 
 /// Aggregates that skip values that are not finite.

@@ -11,8 +11,8 @@ use datafusion::logical_expr::{
     BinaryExpr, Expr, ExprSchemable as _, Operator, cast, lit, try_cast,
 };
 
-use super::dates;
 use crate::functions::Internal;
+use crate::functions::dates;
 use crate::plans::{compared, replace};
 
 fn is_microseconds(expr: &Expr, schema: &DFSchema) -> bool {

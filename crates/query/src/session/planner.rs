@@ -7,6 +7,7 @@ use datafusion::execution::{SendableRecordBatchStream, SessionState, TaskContext
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use datafusion::prelude::DataFrame;
+use futures::future::BoxFuture;
 use watershed_memory::Reservation;
 
 use crate::limits::{batch_size, checkpoint, expansion};
@@ -27,9 +28,11 @@ pub(crate) struct Executable {
 
 impl Executable {
     /// Optimizes a query and chooses its batch size.
-    pub(crate) async fn of(query: DataFrame) -> Result<Self> {
-        let (planner, plan) = Planner::optimize(query)?;
-        planner.physical(&plan).await
+    pub(crate) fn of(query: DataFrame) -> BoxFuture<'static, Result<Self>> {
+        Box::pin(async move {
+            let (planner, plan) = Planner::optimize(query)?;
+            planner.physical(&plan).await
+        })
     }
 
     pub(crate) fn execute(self) -> Result<SendableRecordBatchStream> {

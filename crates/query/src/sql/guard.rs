@@ -1,11 +1,8 @@
 //! Lets one reading statement through and nothing else.
 
-use std::ops::ControlFlow;
-
 use datafusion::sql::parser::Statement as Parsed;
 use datafusion::sql::sqlparser::ast::{
-    ExprWithAlias, ObjectName, ObjectNamePart, Query, SetExpr, Statement, TableFactor, Visit,
-    Visitor,
+    ExprWithAlias, ObjectName, ObjectNamePart, SetExpr, Statement, TableFactor,
 };
 
 use super::syntax;
@@ -13,6 +10,7 @@ use crate::QueryError;
 use crate::metrics::function::PROMQL;
 use crate::scan::time_travel::EVENTS_AT;
 use crate::usage::USAGE;
+use crate::walk::{self, Node};
 
 /// Checks that `sql` is exactly one statement that only reads and calls no table function but ours.
 ///
@@ -54,20 +52,12 @@ pub(crate) fn condition(text: &str) -> Result<ExprWithAlias, QueryError> {
             what: "name for a condition",
         });
     }
-    match parsed.expr.visit(&mut Condition) {
-        ControlFlow::Break(what) => Err(QueryError::Refused { what }),
-        ControlFlow::Continue(()) => Ok(parsed),
+    if walk::any(&parsed.expr, |node| matches!(node, Node::BeforeQuery(_))) {
+        return Err(QueryError::Refused {
+            what: "query inside a condition",
+        });
     }
-}
-
-struct Condition;
-
-impl Visitor for Condition {
-    type Break = &'static str;
-
-    fn pre_visit_query(&mut self, _: &Query) -> ControlFlow<Self::Break> {
-        ControlFlow::Break("query inside a condition")
-    }
+    Ok(parsed)
 }
 
 fn check_parsed(parsed: &Parsed) -> Result<(), QueryError> {
@@ -104,34 +94,21 @@ fn check_statement(statement: &Statement) -> Result<(), QueryError> {
 }
 
 fn check_parts(statement: &Statement) -> Result<(), QueryError> {
-    match statement.visit(&mut Parts) {
-        ControlFlow::Break(what) => Err(QueryError::Refused { what }),
-        ControlFlow::Continue(()) => Ok(()),
-    }
-}
-
-struct Parts;
-
-impl Visitor for Parts {
-    type Break = &'static str;
-
-    fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<Self::Break> {
-        check_body(&query.body)
-    }
-
-    fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<Self::Break> {
-        match factor {
-            TableFactor::Table {
-                name,
-                args: Some(_),
-                ..
-            } if is_ours(name) => ControlFlow::Continue(()),
+    let refused = walk::find(statement, |node| match node {
+        Node::BeforeQuery(query) => refused_in(&query.body),
+        Node::BeforeTable(TableFactor::Table {
+            name,
+            args: Some(_),
+            ..
+        }) if is_ours(name) => None,
+        Node::BeforeTable(
             TableFactor::Table { args: Some(_), .. }
             | TableFactor::TableFunction { .. }
-            | TableFactor::Function { .. } => ControlFlow::Break("table function"),
-            _ => ControlFlow::Continue(()),
-        }
-    }
+            | TableFactor::Function { .. },
+        ) => Some("table function"),
+        _ => None,
+    });
+    refused.map_or(Ok(()), |what| Err(QueryError::Refused { what }))
 }
 
 /// Whether this is `events_at`, `promql` or `usage`, which read only the tenant's rows. DataFusion matches the name case-sensitively.
@@ -142,15 +119,12 @@ fn is_ours(name: &ObjectName) -> bool {
     name.quote_style.is_none() && [EVENTS_AT, PROMQL, USAGE].contains(&name.value.as_str())
 }
 
-fn check_body(body: &SetExpr) -> ControlFlow<&'static str> {
+fn refused_in(body: &SetExpr) -> Option<&'static str> {
     match body {
-        SetExpr::Select(select) if select.into.is_some() => ControlFlow::Break("SELECT INTO"),
-        SetExpr::Select(_) | SetExpr::Query(_) | SetExpr::Values(_) => ControlFlow::Continue(()),
-        SetExpr::SetOperation { left, right, .. } => {
-            check_body(left)?;
-            check_body(right)
-        }
-        _ => ControlFlow::Break("data change inside a query"),
+        SetExpr::Select(select) if select.into.is_some() => Some("SELECT INTO"),
+        SetExpr::Select(_) | SetExpr::Query(_) | SetExpr::Values(_) => None,
+        SetExpr::SetOperation { left, right, .. } => refused_in(left).or_else(|| refused_in(right)),
+        _ => Some("data change inside a query"),
     }
 }
 

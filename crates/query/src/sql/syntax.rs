@@ -5,6 +5,7 @@
 //! `limits::expansion` bounds what the optimizer can make of that plan.
 
 mod dialect;
+mod json_case;
 mod tokens;
 mod tree;
 

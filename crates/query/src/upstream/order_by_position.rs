@@ -4,12 +4,12 @@
 //! with the expression written out.
 
 use std::collections::HashSet;
-use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    Expr, GroupByExpr, OrderByKind, Query, SelectItem, SetExpr, Value, Visit as _, Visitor,
-    visit_expressions,
+    Expr, GroupByExpr, OrderByKind, Query, SelectItem, SetExpr, Value,
 };
+
+use crate::walk::{self, Node};
 
 pub(crate) fn expand(query: &mut Query) {
     let (SetExpr::Select(select), Some(order)) = (query.body.as_ref(), &mut query.order_by) else {
@@ -62,29 +62,20 @@ fn index_of(position: &Expr) -> Option<usize> {
 /// nested ones would double at each level.
 fn means_the_same_in_order_by(expr: &Expr, aliases: &HashSet<String>) -> bool {
     let mut has_name = false;
-    let obstacle = visit_expressions(expr, |part| {
-        has_name |= matches!(
-            part,
-            Expr::Function(_) | Expr::Identifier(_) | Expr::CompoundIdentifier(_)
-        );
-        match part {
-            Expr::Identifier(name) if aliases.contains(&name.value.to_lowercase()) => {
-                ControlFlow::Break(())
-            }
-            _ => ControlFlow::Continue(()),
+    let has_obstacle = walk::any(expr, |node| match node {
+        Node::BeforeQuery(_) => true,
+        Node::BeforeExpr(Expr::Identifier(name))
+            if aliases.contains(&name.value.to_lowercase()) =>
+        {
+            true
         }
+        Node::BeforeExpr(Expr::Function(_) | Expr::Identifier(_) | Expr::CompoundIdentifier(_)) => {
+            has_name = true;
+            false
+        }
+        _ => false,
     });
-    has_name && obstacle.is_continue() && expr.visit(&mut AnyQuery).is_continue()
-}
-
-struct AnyQuery;
-
-impl Visitor for AnyQuery {
-    type Break = ();
-
-    fn pre_visit_query(&mut self, _: &Query) -> ControlFlow<()> {
-        ControlFlow::Break(())
-    }
+    has_name && !has_obstacle
 }
 
 #[cfg(test)]

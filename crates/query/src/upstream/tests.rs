@@ -82,3 +82,21 @@ async fn text(mut batches: SendableRecordBatchStream) -> Result<String> {
     rows.sort();
     Ok(rows.join(" "))
 }
+
+/// The correction is in `execution`, which has no session to test it in.
+mod window_frames {
+    use super::expect_wrong_rows;
+
+    #[tokio::test]
+    async fn min_outlives_its_frame() {
+        let sql = "SELECT id, min(n) OVER (ORDER BY id ROWS 1 PRECEDING) FROM t";
+        expect_wrong_rows(sql, "1,7 2,3 3,3 4,NULL").await;
+    }
+
+    #[tokio::test]
+    async fn sum_outlives_an_empty_range() {
+        let sql = "SELECT n, sum(n) OVER (ORDER BY n RANGE BETWEEN 3 PRECEDING AND 1 PRECEDING) \
+                   FROM (VALUES (1), (4), (9), (10)) v(n)";
+        expect_wrong_rows(sql, "1,NULL 10,9 4,1 9,NULL").await;
+    }
+}

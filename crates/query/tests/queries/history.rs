@@ -35,7 +35,7 @@ async fn history(engine: &Engine, wanted: ShardRows) -> History {
 /// The numbers and ids of what comes; that steps follow each other is checked.
 async fn reported(history: &mut History, from: Seq) -> Vec<(u64, String)> {
     let (mut events, mut at) = (Vec::new(), from);
-    while let Some(step) = history.next().await.expect("reads") {
+    while let Some(step) = history.next_step().await.expect("reads") {
         assert_eq!(step.from, at, "without a hole");
         assert!(step.to > step.from);
         for (first, batch) in &step.blocks {
@@ -219,14 +219,14 @@ async fn a_file_is_read_once_for_all_pages_that_are_cut_from_it() {
     };
     let mut reading = history(&engine, whole.clone()).await;
     let step = reading
-        .next()
+        .next_step()
         .await
         .expect("reads")
         .expect("there are events");
     let once: usize = cold.store.take(".parquet").values().sum();
     assert!(step.to < Seq(100), "a step of {step:?}");
     let mut at = step.to;
-    while let Some(step) = reading.next().await.expect("reads") {
+    while let Some(step) = reading.next_step().await.expect("reads") {
         assert_eq!(step.from, at);
         at = step.to;
     }

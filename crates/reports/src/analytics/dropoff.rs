@@ -81,7 +81,7 @@ impl Dropoff {
         tenant: &TenantId,
         now_us: i64,
     ) -> Result<proto::DropoffResponse, QueryError> {
-        let source = Box::pin(Source::pin(engine, tenant, &self.needs)).await?;
+        let source = Source::pin(engine, tenant, &self.needs).await?;
         let mut scans = Scans::new(&source);
         let (subjects, [events, hot]) = Box::pin(Subjects::of(&self.funnel, &mut scans)).await?;
         let mut features = Features::default();

@@ -21,7 +21,7 @@ use crate::optimizer::row_hashes;
 use crate::{Optimization, runtime};
 
 /// Replaces a single-phase aggregate over unordered input, if its keys and functions allow it.
-pub(crate) fn or_unchanged(plan: AggregateExec) -> Result<Plan> {
+pub fn or_unchanged(plan: AggregateExec) -> Result<Plan> {
     let keys = plan.group_expr().group_schema(&plan.input().schema())?;
     // A kept view would keep all strings of its batch.
     let has_views = (keys.fields().iter()).any(|key| key.data_type() == &DataType::Utf8View);
@@ -40,10 +40,10 @@ pub(crate) fn or_unchanged(plan: AggregateExec) -> Result<Plan> {
 }
 
 #[derive(Debug)]
-pub(crate) struct AggregateByHash {
+pub struct AggregateByHash {
     input: Plan,
     /// Describes the work; it is not executed.
-    pub(crate) plan: Arc<AggregateExec>,
+    pub plan: Arc<AggregateExec>,
 }
 
 impl DisplayAs for AggregateByHash {

@@ -26,7 +26,7 @@ use crate::{HotRange, HotTier, QueryError};
 const PATIENCE: Duration = Duration::from_secs(2);
 const PATIENCE_MIN: Duration = Duration::from_millis(100);
 /// The archived events of a shard that a query reads from the hot tier to save requests.
-pub(crate) const LAG_EVENTS_MAX: u64 = 50_000;
+pub const LAG_EVENTS_MAX: u64 = 50_000;
 
 /// Snapshots that are late, or the reason why there are none.
 pub(crate) type Pending = Shared<BoxFuture<'static, Result<View, Arc<LakeError>>>>;
@@ -34,7 +34,7 @@ pub(crate) type Pending = Shared<BoxFuture<'static, Result<View, Arc<LakeError>>
 impl Events {
     /// Hot tails first, the snapshots after: what is archived in between is in both and cut off by the watermark.
     /// With a `trace`, only the shards that may hold it.
-    pub(crate) async fn pin(
+    pub async fn pin(
         tenant: &TenantId,
         trace: Option<&str>,
         hot: &Arc<dyn HotTier>,
@@ -111,7 +111,7 @@ impl Events {
     }
 
     /// The hot tier alone, from a position for each of the `tails` on.
-    pub(crate) fn hot_from(&self, starts: impl IntoIterator<Item = Seq>) -> Self {
+    pub fn hot_from(&self, starts: impl IntoIterator<Item = Seq>) -> Self {
         Self {
             pinned: None,
             pending: None,
@@ -120,7 +120,7 @@ impl Events {
     }
 
     /// Waits for snapshots that are late.
-    pub(crate) async fn with_lake(mut self) -> Result<Self, LakeError> {
+    pub async fn with_lake(mut self) -> Result<Self, LakeError> {
         let Some(pending) = self.pending.take() else {
             return Ok(self);
         };
@@ -128,7 +128,7 @@ impl Events {
     }
 
     /// Restricts the events to hot ranges and files that have all rows that may match.
-    pub(crate) fn select<'a>(
+    pub fn select<'a>(
         &'a self,
         predicates: &'a Predicates,
     ) -> BoxFuture<'a, Result<Self, QueryError>> {

@@ -42,7 +42,7 @@ pub(super) fn ordered(predicate: &Expr) -> Expr {
 }
 
 /// True only for comparisons, valid searches for words, and their combinations.
-pub(crate) fn cannot_fail(condition: &Expr) -> bool {
+pub fn cannot_fail(condition: &Expr) -> bool {
     words::required(condition).is_some()
 }
 

@@ -24,24 +24,24 @@ use crate::Progress;
 use crate::plans::Plan;
 
 /// The leaf of a plan that reads the lake.
-pub(crate) struct LakeScan<'a> {
-    pub(crate) config: &'a FileScanConfig,
-    pub(crate) pinned: &'a Pinned,
-    pub(crate) tenant: &'a TenantId,
-    pub(crate) filter: &'a FileFilter,
-    pub(crate) progress: &'a Progress,
+pub struct LakeScan<'a> {
+    pub config: &'a FileScanConfig,
+    pub pinned: &'a Pinned,
+    pub tenant: &'a TenantId,
+    pub filter: &'a FileFilter,
+    pub progress: &'a Progress,
 }
 
 /// The row groups of a file that start within some bytes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct FilePart {
-    pub(crate) file: FileToRead,
-    pub(crate) bytes: Range<u64>,
+pub struct FilePart {
+    pub file: FileToRead,
+    pub bytes: Range<u64>,
 }
 
 impl<'a> LakeScan<'a> {
     /// `None` for another operator.
-    pub(crate) fn of(node: &'a Plan) -> Option<Self> {
+    pub fn of(node: &'a Plan) -> Option<Self> {
         let source = node.downcast_ref::<DataSourceExec>()?.data_source();
         let config = source.downcast_ref::<FileScanConfig>()?;
         let source = config.file_source.downcast_ref::<TenantSource>()?;
@@ -55,7 +55,7 @@ impl<'a> LakeScan<'a> {
     }
 
     /// The parts that it reads, by path. Those that are adjacent are one.
-    pub(crate) fn parts(&self) -> Result<Vec<FilePart>> {
+    pub fn parts(&self) -> Result<Vec<FilePart>> {
         let groups = self.config.file_groups.iter();
         let mut files = Vec::from_iter(groups.flat_map(|group| group.iter()));
         files.sort_by_key(|file| (&file.object_meta.location, bytes_of(file).start));
@@ -75,7 +75,7 @@ impl<'a> LakeScan<'a> {
 
 impl Scan<'_> {
     /// A scan with expressions that the optimizer has pushed into another one.
-    pub(crate) fn rebuild(
+    pub fn rebuild(
         &self,
         runtime: &RuntimeEnv,
         parts: &[FilePart],

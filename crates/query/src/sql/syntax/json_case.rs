@@ -1,22 +1,31 @@
 //! Keeps the case of keys in `properties.orderId`, which the planner would turn into lower case.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
-use std::ops::ControlFlow;
 
-use datafusion::sql::sqlparser::ast::{
-    Expr, Ident, Select, SelectItem, TableFactor, VisitMut, VisitorMut,
-};
+use datafusion::sql::sqlparser::ast::{Expr, Ident, Select, SelectItem, TableFactor};
 use watershed_schema::{Column, Kind};
 
-/// The computed columns that hold JSON.
-pub(crate) const COMPUTED_JSON: [&str; 2] = ["person", "group"];
+use crate::functions::json_syntax::COMPUTED_JSON;
+use crate::walk::{self, NodeMut, Tree};
 
 /// Quotes the names that follow a JSON column or an alias of one.
-pub(crate) fn keep_case_of_keys(tree: &mut impl VisitMut) {
+pub(super) fn keep_case_of_keys(tree: &mut dyn Tree) {
     let mut names = Names::default();
-    let ControlFlow::Continue(()) = tree.visit(&mut names);
-    let ControlFlow::Continue(()) = tree.visit(&mut Quote(names));
+    walk::change(tree, |node| match node {
+        NodeMut::BeforeTable(table) => names.add_table(table),
+        NodeMut::AfterSelect(select) => names.add_aliases(select),
+        _ => {}
+    });
+    walk::change(tree, |node| {
+        if let NodeMut::BeforeExpr(Expr::CompoundIdentifier(parts)) = node
+            && let Some(column) = names.json_column(parts)
+        {
+            let keys = parts[column + 1..].iter_mut();
+            for key in keys.filter(|key| key.value != lower(key)) {
+                key.quote_style.get_or_insert('"');
+            }
+        }
+    });
 }
 
 /// The names that a statement defines, in lower case.
@@ -50,13 +59,9 @@ impl Names {
             _ => false,
         }
     }
-}
 
-impl VisitorMut for Names {
-    type Break = Infallible;
-
-    fn pre_visit_table_factor(&mut self, table: &mut TableFactor) -> ControlFlow<Infallible> {
-        let name = match &*table {
+    fn add_table(&mut self, table: &TableFactor) {
+        let name = match table {
             TableFactor::Table {
                 alias: Some(alias), ..
             }
@@ -73,10 +78,9 @@ impl VisitorMut for Names {
             _ => None,
         };
         self.tables.extend(name.map(lower));
-        ControlFlow::Continue(())
     }
 
-    fn post_visit_select(&mut self, select: &mut Select) -> ControlFlow<Infallible> {
+    fn add_aliases(&mut self, select: &Select) {
         for item in &select.projection {
             if let SelectItem::ExprWithAlias { expr, alias } = item
                 && self.is_json(expr)
@@ -84,24 +88,5 @@ impl VisitorMut for Names {
                 self.json_aliases.insert(lower(alias));
             }
         }
-        ControlFlow::Continue(())
-    }
-}
-
-struct Quote(Names);
-
-impl VisitorMut for Quote {
-    type Break = Infallible;
-
-    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Infallible> {
-        if let Expr::CompoundIdentifier(parts) = expr
-            && let Some(column) = self.0.json_column(parts)
-        {
-            let keys = parts[column + 1..].iter_mut();
-            for key in keys.filter(|key| key.value != lower(key)) {
-                key.quote_style.get_or_insert('"');
-            }
-        }
-        ControlFlow::Continue(())
     }
 }

@@ -1,18 +1,18 @@
 //! Prepares a syntax tree for planning: balances long chains and limits the size of the plan.
 
 use std::collections::HashMap;
-use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, Expr, ObjectName, Query, Select, SetExpr, SetOperator, SetQuantifier, Value,
-    Values, VisitMut, VisitorMut,
+    Values,
 };
 
+use super::json_case::keep_case_of_keys;
 use super::within;
 use crate::QueryError;
-use crate::functions::json_case::keep_case_of_keys;
 use crate::plans::balanced;
 use crate::upstream::{distinct_from, order_by_position};
+use crate::walk::{self, NodeMut, Tree};
 
 /// Shorter chains keep the shape in which they were written.
 const BALANCED_FROM: usize = 32;
@@ -25,10 +25,17 @@ const ROLLUP_COLUMNS_MAX: usize = 64;
 /// Arrow parses the names of types recursively.
 const TYPE_NAME_BYTES_MAX: usize = 2_048;
 
-pub(super) fn normalize(tree: &mut impl VisitMut) -> Result<(), QueryError> {
-    tree.visit(&mut Normalizer::default())
-        .break_value()
-        .map_or(Ok(()), Err)?;
+pub(super) fn normalize(tree: &mut dyn Tree) -> Result<(), QueryError> {
+    let mut normalizer = Normalizer::default();
+    walk::try_change(tree, |node| match node {
+        NodeMut::BeforeQuery(query) => normalizer.before_query(query),
+        NodeMut::AfterQuery(query) => normalizer.after_query(query),
+        NodeMut::TableName(name) => normalizer.count_table(name),
+        NodeMut::BeforeSelect(select) => check_select(select),
+        NodeMut::BeforeExpr(expr) => before_expr(expr),
+        NodeMut::AfterExpr(expr) => after_expr(expr),
+        _ => Ok(()),
+    })?;
     keep_case_of_keys(tree);
     Ok(())
 }
@@ -47,37 +54,27 @@ struct OpenQuery {
     relations: usize,
 }
 
-type Flow = ControlFlow<QueryError>;
-
-fn limit(count: usize, limit: usize, what: &str) -> Flow {
-    within(count, limit, what).map_or_else(ControlFlow::Break, ControlFlow::Continue)
-}
-
 impl Normalizer {
-    fn count_relations(&mut self, relations: usize) -> Flow {
+    fn count_relations(&mut self, relations: usize) -> Result<(), QueryError> {
         let Some(query) = self.queries.last_mut() else {
-            return Flow::Continue(());
+            return Ok(());
         };
         query.relations += relations;
-        limit(
+        within(
             query.relations,
             RELATIONS_MAX,
             "table references, counting each use of a WITH query",
         )
     }
-}
 
-impl VisitorMut for Normalizer {
-    type Break = QueryError;
-
-    fn pre_visit_query(&mut self, query: &mut Query) -> Flow {
+    fn before_query(&mut self, query: &mut Query) -> Result<(), QueryError> {
         balance_unions(&mut query.body);
         let named = query.with.iter().flat_map(|with| &with.cte_tables);
         let names: Vec<_> = named
             .rev()
             .map(|table| table.alias.name.value.to_lowercase())
             .collect();
-        limit(
+        within(
             names.len() + self.named.len(),
             RELATIONS_MAX,
             "WITH queries",
@@ -86,10 +83,10 @@ impl VisitorMut for Normalizer {
             names,
             relations: 0,
         });
-        Flow::Continue(())
+        Ok(())
     }
 
-    fn post_visit_query(&mut self, query: &mut Query) -> Flow {
+    fn after_query(&mut self, query: &mut Query) -> Result<(), QueryError> {
         order_by_position::expand(query);
         let relations = self.queries.pop().map_or(0, |query| query.relations);
         let Some(name) = self.queries.last_mut().and_then(|outer| outer.names.pop()) else {
@@ -97,56 +94,56 @@ impl VisitorMut for Normalizer {
         };
         let known = self.named.entry(name).or_default();
         *known = relations.max(*known);
-        Flow::Continue(())
+        Ok(())
     }
 
-    fn pre_visit_relation(&mut self, name: &mut ObjectName) -> Flow {
+    fn count_table(&mut self, name: &ObjectName) -> Result<(), QueryError> {
         let name = name.0.last().and_then(|part| part.as_ident());
         let inner = name.and_then(|name| self.named.get(&name.value.to_lowercase()));
         self.count_relations(1 + inner.copied().unwrap_or(0))
     }
+}
 
-    fn pre_visit_select(&mut self, select: &mut Select) -> Flow {
-        let tables = select.from.iter().map(|table| 1 + table.joins.len());
-        limit(tables.sum(), FROM_TABLES_MAX, "tables in one FROM")?;
-        limit(
-            select.projection.len(),
-            SELECT_ITEMS_MAX,
-            "columns in one SELECT",
-        )
-    }
+fn check_select(select: &Select) -> Result<(), QueryError> {
+    let tables = select.from.iter().map(|table| 1 + table.joins.len());
+    within(tables.sum(), FROM_TABLES_MAX, "tables in one FROM")?;
+    within(
+        select.projection.len(),
+        SELECT_ITEMS_MAX,
+        "columns in one SELECT",
+    )
+}
 
-    fn pre_visit_expr(&mut self, expr: &mut Expr) -> Flow {
-        distinct_from::restore(expr);
-        match expr {
-            Expr::BinaryOp {
-                op: op @ (BinaryOperator::And | BinaryOperator::Or),
-                ..
-            } => {
-                let operator = op.clone();
-                balance_conditions(expr, &operator);
-            }
-            Expr::Cube(sets) => limit(sets.len(), CUBE_COLUMNS_MAX, "columns in CUBE")?,
-            Expr::Rollup(sets) => limit(sets.len(), ROLLUP_COLUMNS_MAX, "columns in ROLLUP")?,
-            _ => {}
+fn before_expr(expr: &mut Expr) -> Result<(), QueryError> {
+    distinct_from::restore(expr);
+    match expr {
+        Expr::BinaryOp {
+            op: op @ (BinaryOperator::And | BinaryOperator::Or),
+            ..
+        } => {
+            let operator = op.clone();
+            balance_conditions(expr, &operator);
         }
-        Flow::Continue(())
+        Expr::Cube(sets) => within(sets.len(), CUBE_COLUMNS_MAX, "columns in CUBE")?,
+        Expr::Rollup(sets) => within(sets.len(), ROLLUP_COLUMNS_MAX, "columns in ROLLUP")?,
+        _ => {}
     }
+    Ok(())
+}
 
-    fn post_visit_expr(&mut self, expr: &mut Expr) -> Flow {
-        if let Expr::Function(call) = expr
-            && let name = call.name.to_string().to_lowercase()
-            && name.contains("arrow_")
-            && name.contains("cast")
-        {
-            limit(
-                call.args.to_string().len(),
-                TYPE_NAME_BYTES_MAX,
-                "bytes in the arguments of arrow_cast",
-            )?;
-        }
-        Flow::Continue(())
+fn after_expr(expr: &Expr) -> Result<(), QueryError> {
+    if let Expr::Function(call) = expr
+        && let name = call.name.to_string().to_lowercase()
+        && name.contains("arrow_")
+        && name.contains("cast")
+    {
+        within(
+            call.args.to_string().len(),
+            TYPE_NAME_BYTES_MAX,
+            "bytes in the arguments of arrow_cast",
+        )?;
     }
+    Ok(())
 }
 
 fn take(expr: &mut Expr) -> Expr {

@@ -31,7 +31,7 @@ async fn expect_each_once(world: &World, owner: &str) {
         .expect("pins")
         .expect("there is a lake");
     let (mut in_lake, mut at) = (0, Seq::FIRST);
-    while let Some(step) = history.next().await.expect("reads") {
+    while let Some(step) = history.next_step().await.expect("reads") {
         assert_eq!(step.from, at, "without a hole");
         (in_lake, at) = (
             in_lake
