@@ -25,7 +25,6 @@ use datafusion::common::tree_node::Transformed;
 use datafusion::execution::{FunctionRegistry as _, SessionState};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::sql::parser::Statement as Parsed;
-use datafusion_pg_catalog::pg_catalog::{format_type, quote_ident_udf};
 use watershed_schema::arrow::UTC;
 
 use crate::QueryError;
@@ -84,12 +83,8 @@ impl Session {
             function.inner().with_updated_config(state.config_options())
         });
         let mut functions: Vec<_> = zoned.collect();
-        functions.extend([
-            typing::Arguments::default().into(),
-            format_type::create_format_type_udf(),
-            quote_ident_udf::create_quote_ident_udf(),
-            quote_ident_udf::create_parse_ident_udf(),
-        ]);
+        functions.push(typing::Arguments::default().into());
+        functions.extend(catalog::functions::all());
         for function in functions {
             state.register_udf(Arc::new(function))?;
         }

@@ -1,33 +1,30 @@
 //! `pg_catalog` and `information_schema`, made for each statement that reads them.
 //!
 //! They show the columns of our tables and the client's own names and settings, and never read
-//! stored data. The views in `views.sql` have rows; the library's other tables are empty.
+//! stored data. They are the views in `views.sql`, and the [`fixed`] tables.
+
+mod fixed;
+pub(super) mod functions;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
-use arrow::array::{
-    ArrayRef, AsArray as _, BooleanArray, Int32Array, RecordBatch, StringArray, UInt32Array,
-};
-use arrow::datatypes::{DataType, Field, Int32Type, SchemaRef};
-use datafusion::catalog::{CatalogProviderList, MemoryCatalogProviderList, TableProvider};
-use datafusion::common::{Result, plan_datafusion_err};
+use arrow::array::{ArrayRef, BooleanArray, Int32Array, RecordBatch, StringArray, UInt32Array};
+use arrow::datatypes::{DataType, Field};
+use datafusion::catalog::TableProvider;
+use datafusion::common::Result;
 use datafusion::datasource::empty::EmptyTable;
 use datafusion::datasource::{MemTable, ViewTable};
 use datafusion::execution::SessionState;
-use datafusion_pg_catalog::pg_catalog::context::EmptyContextProvider;
-use datafusion_pg_catalog::pg_catalog::{
-    ArrowTable, PG_CATALOG_TABLES, PgCatalogSchemaProvider, PgCatalogStaticTables,
-};
 use watershed_pgtypes::type_oid;
 use watershed_schema::arrow::data_type;
 use watershed_schema::{Column, Kind};
 
+use self::fixed::{FIXED, TYPES};
 use super::variables::Variables;
 use crate::scan::events::full_schema;
 
 const TABLES: [(&str, i32); 2] = [("events", 16_384), ("persons", 16_385)];
-const TYPES: &str = "pg_type";
 
 /// The query of each view, by name.
 static VIEWS: LazyLock<BTreeMap<&str, &str>> = LazyLock::new(|| {
@@ -35,40 +32,13 @@ static VIEWS: LazyLock<BTreeMap<&str, &str>> = LazyLock::new(|| {
     views.filter_map(|view| view.split_once(" AS\n")).collect()
 });
 
-/// The parts of the library's copy of PostgreSQL's catalogs that we keep.
-struct Library {
-    filled: BTreeMap<&'static str, Arc<ArrowTable>>,
-    schemas: BTreeMap<&'static str, SchemaRef>,
-}
-
-static LIBRARY: LazyLock<Library> =
-    LazyLock::new(|| load().expect("invariant: the library's tables are valid"));
-
-fn load() -> Result<Library> {
-    let tables = Arc::new(PgCatalogStaticTables::try_new()?);
-    let filled = BTreeMap::from([
-        (TYPES, Arc::clone(&tables.pg_type)),
-        ("pg_am", Arc::clone(&tables.pg_am)),
-        ("pg_get_keywords", Arc::clone(&tables.pg_get_keywords)),
-    ]);
-    let none: Arc<dyn CatalogProviderList> = Arc::new(MemoryCatalogProviderList::new());
-    let provider = PgCatalogSchemaProvider::try_new(none, tables, EmptyContextProvider)?;
-    let mut schemas = BTreeMap::new();
-    for name in PG_CATALOG_TABLES {
-        if let Some(table) = provider.build_table_by_name(name)? {
-            schemas.insert(*name, table.try_into_table_provider()?.schema());
-        }
-    }
-    Ok(Library { filled, schemas })
-}
-
 /// Whether there is such a table. Only those of `information_schema` have the schema in their name.
 pub(super) fn has(name: &str) -> bool {
-    VIEWS.contains_key(name) || PG_CATALOG_TABLES.contains(&name) || name == "pg_get_keywords"
+    VIEWS.contains_key(name) || FIXED.contains_key(name)
 }
 
 pub(super) fn is_empty(name: &str) -> bool {
-    !VIEWS.contains_key(name) && !LIBRARY.filled.contains_key(name)
+    !VIEWS.contains_key(name) && FIXED.get(name).is_none_or(|rows| rows.num_rows() == 0)
 }
 
 pub(super) fn table_named(name: &str) -> Option<i32> {
@@ -86,11 +56,7 @@ pub(super) fn schema_named(name: &str) -> Option<i32> {
 
 pub(super) fn type_named(name: &str) -> Option<i32> {
     let name = name.trim_start_matches("pg_catalog.");
-    LIBRARY.filled[TYPES].data().iter().find_map(|types| {
-        let mut names = types["typname"].as_string::<i32>().iter();
-        let row = names.position(|known| known == Some(name))?;
-        Some(types["oid"].as_primitive::<Int32Type>().value(row))
-    })
+    fixed::types().find_map(|(oid, known)| (known == name).then_some(oid))
 }
 
 /// Adds those of the tables that belong to the catalogs to a session.
@@ -114,17 +80,13 @@ pub(super) async fn register(
     add("_settings", table(settings)?)?;
     add("_login", table(login)?)?;
     add("_columns", columns()?)?;
-    add("_types", LIBRARY.filled[TYPES].try_into_memtable()?)?;
+    add("_types", provider(&FIXED[TYPES])?)?;
     for name in wanted.into_iter().filter(|name| !schema.table_exist(name)) {
         let table: Arc<dyn TableProvider> = if let Some(sql) = VIEWS.get(name) {
             let plan = Box::pin(state.create_logical_plan(sql)).await?;
             Arc::new(ViewTable::new(plan, None))
-        } else if let Some(filled) = LIBRARY.filled.get(name) {
-            filled.try_into_memtable()?
         } else {
-            let columns = LIBRARY.schemas.get(name);
-            let columns = columns.ok_or_else(|| plan_datafusion_err!("no table {name}"))?;
-            Arc::new(EmptyTable::new(Arc::clone(columns)))
+            provider(&FIXED[*name])?
         };
         add(name, table)?;
     }
@@ -136,11 +98,14 @@ fn texts(values: impl IntoIterator<Item = impl AsRef<str>>) -> ArrayRef {
 }
 
 fn table<const N: usize>(columns: [(&str, ArrayRef); N]) -> Result<Arc<dyn TableProvider>> {
-    let rows = RecordBatch::try_from_iter(columns)?;
-    Ok(Arc::new(MemTable::try_new(
-        rows.schema(),
-        vec![vec![rows]],
-    )?))
+    provider(&RecordBatch::try_from_iter(columns)?)
+}
+
+fn provider(rows: &RecordBatch) -> Result<Arc<dyn TableProvider>> {
+    Ok(match rows.num_rows() {
+        0 => Arc::new(EmptyTable::new(rows.schema())),
+        _ => Arc::new(MemTable::try_new(rows.schema(), vec![vec![rows.clone()]])?),
+    })
 }
 
 /// The columns of `persons`. Planning that table would load the tenant's links between ids.

@@ -28,7 +28,7 @@ SELECT table_oid AS objoid, 1259::INT AS classoid, place AS objsubid, descriptio
 FROM _columns WHERE description IS NOT NULL;
 
 CREATE VIEW pg_type AS
-SELECT * FROM _types WHERE typnamespace = 11 AND oid < 10000 AND typrelid = 0;
+SELECT * FROM _types WHERE typrelid = 0;
 
 CREATE VIEW _type_functions AS
 SELECT min(oid) AS oid, proname, 11::INT AS pronamespace

@@ -5,6 +5,7 @@ use std::process::Command;
 
 use serde_json::json;
 use watershed_chaos::misuse::postgres::query;
+use watershed_tests::postgres::Postgres;
 use watershed_tests::target;
 
 use super::connections::log_in;
@@ -65,6 +66,28 @@ async fn pool_of_node_postgres_sends_parameters_without_types() {
         run(&node, program, "postgres_pool.mjs", &[]),
         "[2,2,3,1,true,15]\n"
     );
+}
+
+#[tokio::test]
+async fn fixed_catalogs_and_names_agree_with_postgresql() {
+    let (node, oracle) = (with_three_actors(&[]).await, Postgres::start(&[]));
+    let run = |sql: &str| printed(psql(&node.server.postgres(), &node.key, sql).output());
+    for sql in [
+        "SELECT *, format_type(oid, NULL) FROM pg_type WHERE oid < 10000 AND typrelid = 0 ORDER BY oid",
+        "SELECT * FROM pg_am ORDER BY oid",
+        "SELECT *, quote_ident(word) FROM pg_get_keywords() ORDER BY word",
+        "SELECT format_type(oid, 5) FROM pg_type WHERE typmodin::text <> '-' AND typname NOT LIKE '%interval' ORDER BY oid",
+        "SELECT format_type(1700, 655366), format_type(0, -1), format_type(7, -1), format_type(NULL, 1)",
+        r#"SELECT quote_ident(name) FROM (VALUES ('a_1'), ('1a'), ('Ab'), ('é'), ('"a"'), (''), (NULL)) v(name)"#,
+        r#"SELECT parse_ident(name) FROM (VALUES ('A.b$1'), (' "A"".b" . É '), (NULL)) v(name)"#,
+        "SELECT parse_ident('a.b(c)', false)",
+    ] {
+        assert_eq!(run(sql).trim(), oracle.psql(sql).trim(), "{sql}");
+    }
+    for name in ["", "a.", "1", "a b", "\"a", "\"\""] {
+        let error = run(&format!("SELECT parse_ident('{name}')"));
+        assert!(error.contains("not a valid identifier"), "{name}: {error}");
+    }
 }
 
 /// These have the shapes of what Npgsql, Power BI and DBeaver send, none of which can be installed here.
