@@ -480,38 +480,4 @@ fn text_files(folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_project_is_tidy() {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .parent()
-            .expect("in the workspace");
-        let faults = faults(root).expect("readable");
-        assert!(faults.is_empty(), "{}", faults.join("\n"));
-    }
-
-    #[test]
-    fn a_wrong_neighbour_is_found() {
-        let layer = layer("schema", &[], &[]);
-        let faults = manifest_faults(
-            &layer,
-            "watershed-hot.workspace = true\nrusqlite.workspace = true\nbytes.workspace = true\n",
-        );
-        assert_eq!(faults.len(), 3, "{faults:?}");
-    }
-
-    #[test]
-    fn a_file_without_a_sentence_is_found() {
-        assert_eq!(file_faults("a.rs", "fn main() {}\n").len(), 1);
-        assert_eq!(
-            file_faults(
-                "a.rs",
-                &format!("//! Long.\n{}", "\n".repeat(FILE_LINES_MAX))
-            )
-            .len(),
-            1
-        );
-    }
-}
+mod tests;
