@@ -8,18 +8,16 @@
 pub(crate) mod blocks;
 pub(crate) mod filter_cache;
 pub(crate) mod folder;
+pub(crate) mod kept;
 pub(crate) mod lookups;
 pub(crate) mod states;
 
 use std::collections::BTreeSet;
-use std::hash::Hash;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::FutureExt as _;
 use iceberg::spec::ManifestFile;
-use moka::future::Cache as Kept;
-use moka::policy::EvictionPolicy;
 use parquet::file::metadata::ParquetMetaData;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -27,6 +25,7 @@ use tokio::task::spawn_blocking;
 use crate::cache::blocks::Blocks;
 use crate::cache::filter_cache::{FilterCache, Key};
 use crate::cache::folder::Folder;
+use crate::cache::kept::{EvictionPolicy, Kept};
 use crate::cache::lookups::{FoundRows, RowLookup};
 use crate::cache::states::{STATE_CACHE_BYTES_DEFAULT, States};
 use crate::format::bloom::{BLOCK_BYTES, OfColumn, OfFile};
@@ -71,34 +70,39 @@ impl Cache {
     /// Keeps about `bytes_max` at most; with 0, nothing.
     pub(crate) fn new(bytes_max: usize) -> Self {
         let part = bytes_max as u64 / PARTS;
-        let metadata =
-            Kept::builder().weigher(|path: &String, bytes: &Bytes| weight(path, bytes.len()));
-        let footers = Kept::builder().weigher(|path: &String, footer: &Arc<ParquetMetaData>| {
-            weight(path, footer.memory_size())
-        });
-        let filters = Kept::builder()
-            .weigher(|(path, _): &(String, &str), of: &Arc<OfColumn>| weight(path, bytes_of(of)));
-        let manifests = Kept::builder().weigher(|path: &String, entries: &Arc<Entries>| {
-            weight(path, entries.live.iter().map(Entry::memory_bytes).sum())
-        });
-        // The newest list is the one in use, however often the older ones were read.
-        let manifest_lists = Kept::builder()
-            .eviction_policy(EvictionPolicy::lru())
-            .weigher(|path: &String, list: &Arc<[ManifestFile]>| {
-                weight(path, list.len() * LIST_ENTRY_BYTES)
-            });
-        let lookups = Kept::builder()
-            .eviction_policy(EvictionPolicy::lru())
-            .weigher(|lookup: &RowLookup, rows: &FoundRows| {
-                weight(&lookup.path, lookups::bytes_of(lookup, rows))
-            });
+        let (frequent, recent) = (EvictionPolicy::tiny_lfu, EvictionPolicy::lru);
         Self {
-            metadata: metadata.max_capacity(4 * part).build(),
-            footers: footers.max_capacity(13 * part).build(),
-            filters: filters.max_capacity(4 * part).build(),
-            manifest_lists: manifest_lists.max_capacity(part).build(),
-            manifests: manifests.max_capacity(5 * part).build(),
-            lookups: lookups.max_capacity(part).build(),
+            metadata: kept::new(4 * part, frequent(), |path: &String, bytes: &Bytes| {
+                weight(path, bytes.len())
+            }),
+            footers: kept::new(
+                13 * part,
+                frequent(),
+                |path: &String, footer: &Arc<ParquetMetaData>| weight(path, footer.memory_size()),
+            ),
+            filters: kept::new(
+                4 * part,
+                frequent(),
+                |(path, _): &(String, &str), of: &Arc<OfColumn>| weight(path, bytes_of(of)),
+            ),
+            // The newest list is the one in use, however often the older ones were read.
+            manifest_lists: kept::new(
+                part,
+                recent(),
+                |path: &String, list: &Arc<[ManifestFile]>| {
+                    weight(path, list.len() * LIST_ENTRY_BYTES)
+                },
+            ),
+            manifests: kept::new(
+                5 * part,
+                frequent(),
+                |path: &String, entries: &Arc<Entries>| {
+                    weight(path, entries.live.iter().map(Entry::memory_bytes).sum())
+                },
+            ),
+            lookups: kept::new(part, recent(), |lookup: &RowLookup, rows| {
+                weight(&lookup.path, lookups::bytes_of(lookup, rows))
+            }),
             blocks: Blocks::new(4 * part),
             states: States::new(STATE_CACHE_BYTES_DEFAULT),
             disk: None,
@@ -123,7 +127,7 @@ impl Cache {
 
     /// Removes from the disk what belongs to a file that is deleted.
     pub(crate) async fn forget(&self, path: &str) {
-        self.metadata.invalidate(path).await;
+        self.metadata.invalidate(&path.to_owned()).await;
         let name = folder::name(path);
         self.each_folder(move |folder| folder.remove(name)).await;
     }
@@ -152,26 +156,18 @@ impl Cache {
     /// Bytes that are held now, about.
     #[cfg(test)]
     async fn bytes(&self) -> u64 {
-        self.metadata.run_pending_tasks().await;
-        self.footers.run_pending_tasks().await;
-        self.filters.run_pending_tasks().await;
-        self.manifests.run_pending_tasks().await;
-        let metadata = self.metadata.weighted_size() + self.footers.weighted_size();
-        metadata + self.filters.weighted_size() + self.manifests.weighted_size()
+        let metadata = self.metadata.bytes().await + self.footers.bytes().await;
+        metadata + self.filters.bytes().await + self.manifests.bytes().await
     }
 }
 
 /// The cached value, or that of `load`. The slices of a file are opened at once, so concurrent callers
 /// share one load unless it fails.
-pub(crate) async fn shared<K, V, E: Send>(
+pub(crate) async fn shared<K, V: Send, E: Send>(
     kept: &Kept<K, V>,
-    key: &K,
+    key: K,
     load: impl Future<Output = Result<V, E>> + Send,
-) -> Result<V, E>
-where
-    K: Clone + Eq + Hash + Send + Sync + 'static,
-    V: Clone + Send + Sync + 'static,
-{
+) -> Result<V, E> {
     let (mut load, mut failure) = (load.boxed(), None);
     let own = async {
         (&mut load)
@@ -179,7 +175,7 @@ where
             .map_err(|error| failure = Some(error))
             .ok()
     };
-    let found = kept.optionally_get_with(key.clone(), own).boxed().await;
+    let found = kept.get_or(key, own.boxed()).await;
     match (found, failure) {
         (Some(value), _) => Ok(value),
         (None, Some(error)) => Err(error),

@@ -151,7 +151,7 @@ impl Pinned {
         lookup: RowLookup,
         find: impl Future<Output = Result<FoundRows, E>> + Send,
     ) -> Result<FoundRows, E> {
-        shared(&self.files.cache().lookups, &lookup, find).await
+        shared(&self.files.cache().lookups, lookup, find).await
     }
 
     /// The cached states of aggregates.

@@ -265,7 +265,8 @@ impl Storage for ObjectStorage {
     }
 
     async fn read(&self, path: &str) -> Result<Bytes> {
-        if let Some(kept) = cache::counted("metadata", self.cache.metadata.get(path).await) {
+        let kept = self.cache.metadata.get(&path.to_owned()).await;
+        if let Some(kept) = cache::counted("metadata", kept) {
             return Ok(kept);
         }
         let at = self.places.find(path)?;

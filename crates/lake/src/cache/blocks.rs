@@ -9,12 +9,11 @@ use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use moka::future::Cache as Kept;
-use moka::policy::EvictionPolicy;
 use tokio::task::spawn_blocking;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::folder::{self, Folder};
+use super::kept::{self, EvictionPolicy, Kept};
 
 /// The default size on disk.
 pub const DATA_CACHE_BYTES_DEFAULT: usize = 8 << 30;
@@ -55,11 +54,10 @@ pub(crate) struct Blocks {
 
 impl Blocks {
     pub(super) fn new(memory_bytes: u64) -> Self {
-        let memory = Kept::builder()
-            .eviction_policy(EvictionPolicy::lru())
-            .weigher(|_, block: &Bytes| super::weight("", block.len()));
         Self {
-            memory: memory.max_capacity(memory_bytes).build(),
+            memory: kept::new(memory_bytes, EvictionPolicy::lru(), |_, block: &Bytes| {
+                super::weight("", block.len())
+            }),
             disk: None,
         }
     }
@@ -67,7 +65,7 @@ impl Blocks {
     /// Whether a small file that is fetched now is likely to be there for the next read.
     pub(crate) fn has_space(&self) -> bool {
         self.disk.as_ref().is_some_and(|disk| !disk.rests())
-            || self.memory.policy().max_capacity() > Some(2 * SMALL_BYTES as u64)
+            || self.memory.bytes_max() > 2 * SMALL_BYTES as u64
     }
 
     /// Whether all of a file is likely to be cached.
@@ -126,8 +124,8 @@ impl Blocks {
 
     /// Removes from memory the blocks of files whose entry's name is not `kept`.
     pub(super) async fn retain(&self, kept: &BTreeSet<u64>) {
-        let keys = Vec::from_iter(self.memory.iter().map(|(key, _)| *key));
-        for key in keys.iter().filter(|(file, _)| !kept.contains(&file.name)) {
+        let keys = self.memory.keys();
+        for key in keys.iter().filter(|key| !kept.contains(&key.0.name)) {
             self.memory.invalidate(key).await;
         }
     }

@@ -92,7 +92,7 @@ impl Pinned {
         let snapshot =
             snapshot.ok_or_else(|| LakeError::Foreign(format!("it has no snapshot {id}")))?;
         let (cache, path) = (&self.files.cache().manifest_lists, snapshot.manifest_list());
-        if let Some(manifests) = cache.get(path).await {
+        if let Some(manifests) = cache.get(&path.to_owned()).await {
             return Ok(manifests);
         }
         let list = self.table.manifest_list_reader(snapshot).load().await?;

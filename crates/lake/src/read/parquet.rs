@@ -36,15 +36,15 @@ impl Pinned {
         path: &str,
         size: u64,
     ) -> Result<Arc<ParquetMetaData>, LakeError> {
-        let kept = &self.files.cache().footers;
-        if let Some(footer) = counted("footers", kept.get(path).await) {
+        let (kept, key) = (&self.files.cache().footers, path.to_owned());
+        if let Some(footer) = counted("footers", kept.get(&key).await) {
             return Ok(footer);
         }
         let read = async {
             let whole = self.footer(path, size).await?;
             super::scan_footer::reduce(&whole, self.table.metadata()).map(Arc::new)
         };
-        shared(kept, &path.to_owned(), read).await
+        shared(kept, key, read).await
     }
 
     /// Opens a file and reads its footer without the page index. The footer is not cached: it would evict

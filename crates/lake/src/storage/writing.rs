@@ -17,6 +17,7 @@ use super::places::check;
 use super::{Guard, ObjectLocation, failed, is_kept};
 use crate::cache::Cache;
 use crate::cache::blocks::Filling;
+use crate::cache::kept::Kept;
 
 /// Smaller files are one request, bigger ones parts of this size.
 const PART_BYTES: usize = 8 * 1024 * 1024;
@@ -38,7 +39,7 @@ pub(super) struct Writer {
 enum Cached {
     None,
     Data(Filling),
-    Metadata(moka::future::Cache<String, Bytes>, String, Vec<u8>),
+    Metadata(Kept<String, Bytes>, String, Vec<u8>),
 }
 
 impl Writer {
