@@ -2,6 +2,7 @@
 
 mod boundaries;
 mod cycles;
+mod futures;
 mod properties;
 mod prose;
 mod walks;
@@ -84,7 +85,7 @@ const LAYERS: &[Layer] = &[
         &["supervision", "schema", "sample", "sources"],
         &["rusqlite"],
     ),
-    layer("catalog", &[], &["rusqlite", "iceberg"]),
+    layer("catalog", &["supervision"], &["rusqlite", "iceberg"]),
     layer(
         "lake",
         &[
@@ -134,7 +135,14 @@ const LAYERS: &[Layer] = &[
     layer(
         "reports",
         &[
-            "schema", "memory", "query", "grouping", "traces", "panels", "alerts",
+            "supervision",
+            "schema",
+            "memory",
+            "query",
+            "grouping",
+            "traces",
+            "panels",
+            "alerts",
         ],
         &["datafusion"],
     ),
@@ -154,7 +162,15 @@ const LAYERS: &[Layer] = &[
     ),
     layer(
         "streams",
-        &["schema", "memory", "hot", "lake", "query", "actors"],
+        &[
+            "supervision",
+            "schema",
+            "memory",
+            "hot",
+            "lake",
+            "query",
+            "actors",
+        ],
         &[],
     ),
     layer("client", &["schema"], &["tonic"]),
@@ -165,7 +181,7 @@ const LAYERS: &[Layer] = &[
     ),
     layer(
         "storage",
-        &["schema", "hot", "catalog", "lake", "actors"],
+        &["supervision", "schema", "hot", "catalog", "lake", "actors"],
         &["iceberg"],
     ),
     layer(
@@ -186,6 +202,7 @@ const LAYERS: &[Layer] = &[
     layer(
         "backup",
         &[
+            "supervision",
             "schema",
             "hot",
             "lake",
@@ -446,6 +463,7 @@ fn file_faults(name: &str, text: &str) -> Vec<String> {
             "{name}: a pure crate has no clock, not {clock} either"
         ));
     }
+    faults.extend(futures::faults(name, text));
     let lines = text.lines().count();
     if lines > FILE_LINES_MAX {
         faults.push(format!("{name}: {lines} lines, limit {FILE_LINES_MAX}"));

@@ -10,6 +10,7 @@ use watershed_actors::Node;
 use watershed_cluster::Key;
 use watershed_schema::TenantId;
 use watershed_schema::proto::CreatedKey;
+use watershed_supervision::boxed;
 use watershed_supervision::restarted;
 
 use crate::audit::Audit;
@@ -100,7 +101,8 @@ impl Auth {
     }
 
     /// Identifies the client of a request or a connection. Its operations check its rights.
-    pub async fn authenticate(&self, credential: Credential<'_>) -> Result<Caller, Refusal> {
+    #[boxed]
+    pub async fn authenticate<'a>(&'a self, credential: Credential<'a>) -> Result<Caller, Refusal> {
         let mut caller = self.caller(credential.endpoint, credential.client);
         caller.key = match self.identify(credential.key).await {
             Err(Refusal::Denied(denial)) => return Err(caller.deny(denial)),
@@ -151,6 +153,7 @@ impl Auth {
     }
 
     /// Exchanges the provider's code for an identity, and that for a key.
+    #[boxed]
     pub async fn finish_sign_in(
         &self,
         client: Option<IpAddr>,
@@ -199,6 +202,7 @@ impl Auth {
     }
 
     /// Stores the audit events that are still in memory.
+    #[boxed]
     pub async fn stop(&self) {
         self.audit.close_window();
         self.audit.stored().await;

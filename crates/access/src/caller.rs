@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use watershed_cluster::Key;
 use watershed_schema::TenantId;
+use watershed_supervision::boxed;
 
 use crate::audit::{Audit, Denied, Event};
 use crate::denial::Denial;
@@ -240,6 +241,7 @@ impl Caller {
     }
 
     /// Records the call so far as the event `name`, and waits briefly until that is stored.
+    #[boxed]
     pub async fn audit_start(&self, name: &'static str) {
         let start = self.event.lock().as_mut().map(|event| event.start(name));
         match start {

@@ -8,6 +8,7 @@ use watershed_schema::proto::{
     AddKey, ApiKey, CreateKeyRequest, CreatedKey, KeyChange, ListKeysResponse, RevokeKeyRequest,
     RotateKeyRequest, StoredKey,
 };
+use watershed_supervision::boxed;
 
 use crate::caller::Caller;
 use crate::grant::Grantor;
@@ -27,6 +28,7 @@ const _: () = assert!(CAPACITY as usize == 2 * KEYS_MAX);
 
 impl Caller {
     /// Creates a key within the caller's own tenants and limits.
+    #[boxed]
     pub async fn create_key(&self, request: CreateKeyRequest) -> Result<CreatedKey, Refusal> {
         self.require(Access::KeyAdmin)?;
         let mut record = validate(request, now_ms())?;
@@ -68,6 +70,7 @@ impl Caller {
     }
 
     /// Revokes the caller's key if a sign-in has made it, and returns whether one has.
+    #[boxed]
     pub async fn sign_out(&self) -> Result<bool, Refusal> {
         self.require(Access::AnyKey)?;
         let Some(key) = self
@@ -83,6 +86,7 @@ impl Caller {
     }
 
     /// The keys that the caller may manage, oldest first.
+    #[boxed]
     pub async fn list_keys(&self) -> Result<ListKeysResponse, Refusal> {
         self.require(Access::KeyAdmin)?;
         let all = self.read().await?;
@@ -93,6 +97,7 @@ impl Caller {
     }
 
     /// Revokes a key.
+    #[boxed]
     pub async fn revoke_key(&self, request: RevokeKeyRequest) -> Result<ApiKey, Refusal> {
         self.require(Access::KeyAdmin)?;
         let key = self.find(&request.id).await?;
@@ -103,6 +108,7 @@ impl Caller {
     }
 
     /// Replaces a key by a new one with the same rights.
+    #[boxed]
     pub async fn rotate_key(&self, request: RotateKeyRequest) -> Result<CreatedKey, Refusal> {
         self.require(Access::KeyAdmin)?;
         let overlap_ms = duration("overlap_ms", request.overlap_ms)?;

@@ -11,6 +11,7 @@ use watershed_lake::Lake;
 use watershed_schema::proto::key_change::Change;
 use watershed_schema::proto::{AddKey, ApiKey, KeyChange, StoredKey};
 use watershed_storage::Settings;
+use watershed_supervision::boxed;
 
 use crate::now_ms;
 use crate::rights::ALL;
@@ -51,6 +52,7 @@ pub fn check_adoption(config: &Settings, settings: &AuthSettings) -> anyhow::Res
 }
 
 /// Runs before the control log is opened.
+#[boxed]
 pub async fn before_start(
     config: &Settings,
     settings: &AuthSettings,
@@ -64,6 +66,7 @@ pub async fn before_start(
 }
 
 /// Runs after the node has read the control log, and before it serves requests.
+#[boxed]
 pub async fn after_start(settings: &AuthSettings, node: &Node) -> anyhow::Result<()> {
     if !settings.marker.exists() || !node.cluster().keys.is_empty() {
         return Ok(());

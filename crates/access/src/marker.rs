@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use watershed_lake::Lake;
+use watershed_supervision::boxed;
 
 use crate::rights::AUDIT_TENANT;
 
@@ -28,6 +29,7 @@ impl Marker {
     }
 
     /// Writes the file if the lake has the audit event of a new key.
+    #[boxed]
     pub async fn recover_from(&self, lake: &Lake) -> anyhow::Result<()> {
         if !self.exists() && Box::pin(lake.may_have_success(AUDIT_TENANT, "key.created")).await? {
             self.write()?;

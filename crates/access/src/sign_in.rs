@@ -15,6 +15,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use tokio::sync::Semaphore;
 use url::Url;
 use watershed_schema::proto::CreateKeyRequest;
+use watershed_supervision::boxed;
 
 use crate::refusal::Refusal;
 use crate::token;
@@ -103,6 +104,7 @@ impl SignIn {
     }
 
     /// Returns the provider's address for the browser, and the secret that the tab must keep.
+    #[boxed]
     pub async fn start(&self, redirect_url: &str) -> Result<(String, String), Refusal> {
         self.check_redirect(redirect_url)?;
         let _turn = self.turn()?;

@@ -14,6 +14,7 @@ use watershed_memory::request::Scope;
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{FoundCluster, JoinNode};
 use watershed_schema::{EventBatch, NodeId, TenantId};
+use watershed_supervision::boxed;
 
 use crate::archiver::ArchiverHandle;
 use crate::archiver::hot_retention::Retention;
@@ -114,6 +115,7 @@ impl Node {
     ///
     /// # Errors
     /// [`StartError`] when a file, folder or actor does not come up.
+    #[boxed]
     pub async fn start(
         settings: Settings,
         cluster: Membership,
@@ -308,6 +310,7 @@ impl Node {
     ///
     /// # Errors
     /// When the control group has no leader.
+    #[boxed]
     pub async fn fresh_routing(&self) -> Result<Arc<Routing>, ReadError> {
         self.inner
             .control
@@ -321,6 +324,7 @@ impl Node {
     ///
     /// # Errors
     /// When the control group has no leader, or this node's disk hangs.
+    #[boxed]
     pub async fn refresh_control(&self) -> Result<(), ReadError> {
         let view = self.inner.control.fresh().await;
         view.map(drop)
@@ -343,6 +347,7 @@ impl Node {
     ///
     /// # Errors
     /// [`AppendError`] of the first part that failed; other parts may be committed, a retry is recognised.
+    #[boxed]
     pub async fn append(&self, batch: EventBatch, permit: Permit) -> Result<Appended, AppendError> {
         self.inner.shards.append(batch, Arc::new(permit)).await
     }
@@ -396,6 +401,7 @@ impl Node {
     }
 
     /// Finishes what is in flight and ends every actor; what is committed and not archived stays in the log.
+    #[boxed]
     pub async fn stop(&self) {
         self.inner.ingest.stop().await;
         self.inner.hub.stop().await;

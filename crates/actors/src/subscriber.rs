@@ -18,6 +18,7 @@ use tokio::sync::oneshot;
 use watershed_memory::{BRIEF_WAIT, Purpose, Reservation};
 use watershed_schema::proto::GapReason;
 use watershed_schema::{EventBatch, Seq, ShardId, TenantId};
+use watershed_supervision::boxed;
 
 pub use filter::{Filter, FilterError};
 pub(crate) use hub::Hub;
@@ -193,6 +194,7 @@ impl Subscriber {
     ///
     /// # Errors
     /// [`ReadError`] when the log cannot be read, or the tenant's shards have changed.
+    #[boxed]
     pub async fn next(&mut self) -> Result<Step, ReadError> {
         self.memory.shrink(usize::MAX);
         loop {
@@ -259,6 +261,7 @@ impl Subscriber {
     ///
     /// # Errors
     /// [`ReadError`] when the shard has no leader.
+    #[boxed]
     pub async fn rewind_if_erased(&mut self, shard: ShardId, from: Seq) -> Result<bool, ReadError> {
         let mut follows = self.follows.iter_mut();
         let Some(follow) = follows.find(|follow| follow.shard.id() == shard) else {

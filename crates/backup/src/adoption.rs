@@ -8,6 +8,7 @@ use watershed_lake::Lake;
 use watershed_schema::TenantId;
 use watershed_storage::identity::Identity;
 use watershed_storage::{Settings, recorded};
+use watershed_supervision::boxed;
 
 use crate::control_copy::ControlCopy;
 use crate::founder::seed_control;
@@ -26,6 +27,7 @@ impl Adoption {
     ///
     /// # Errors
     /// When the lake is unavailable, or contradicts the settings or the data folder.
+    #[boxed]
     pub async fn read(
         config: &Settings,
         is_shards_set: bool,

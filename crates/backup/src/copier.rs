@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use watershed_actors::Node;
 use watershed_lake::Lake;
 use watershed_schema::proto::ControlState;
+use watershed_supervision::boxed;
 
 use crate::control_copy::{Version, copied_part, decode, encode};
 
@@ -59,6 +60,7 @@ impl<'a> Copier<'a> {
     }
 
     /// Runs until the future is dropped.
+    #[boxed]
     pub async fn run(&mut self) -> Infallible {
         loop {
             if !self.is_responsible() {
@@ -72,6 +74,7 @@ impl<'a> Copier<'a> {
     }
 
     /// Writes a change that is still waiting, before the node stops.
+    #[boxed]
     pub async fn finish(&mut self, deadline: Duration) {
         let is_outdated = |stored: &Version| *stored != Version::of(&self.state());
         if self.is_responsible() && self.stored.as_ref().is_some_and(is_outdated) {

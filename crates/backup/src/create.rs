@@ -8,6 +8,7 @@ use watershed_client::Client;
 use watershed_client::services::backup_service_client::BackupServiceClient;
 use watershed_schema::proto::BackupRequest;
 use watershed_storage::Settings;
+use watershed_supervision::boxed;
 
 use crate::manifest::{MANIFEST, MANIFEST_BYTES_MAX, Manifest, Summary, key_of};
 use crate::repository::Repository;
@@ -49,6 +50,7 @@ pub struct Created {
 ///
 /// # Errors
 /// When the node or the destination fails. Files that were copied are reused by the next attempt.
+#[boxed(?Send)]
 pub async fn create(
     client: &Client,
     config: &Settings,
@@ -146,6 +148,7 @@ fn defect(backup: Summary) -> Option<String> {
 ///
 /// # Errors
 /// When the location cannot be read.
+#[boxed(?Send)]
 pub async fn list(config: &Settings, location: &str) -> anyhow::Result<Vec<Summary>> {
     Repository::open(config, location).await?.summaries().await
 }

@@ -9,6 +9,7 @@ use tokio::net::TcpStream;
 use watershed_actors::recovery::{Plan, ShardPlan, Survivor, Watermarks};
 use watershed_lake::Lake;
 use watershed_schema::NodeId;
+use watershed_supervision::boxed;
 
 use watershed_access::Marker;
 use watershed_storage::DataFolder;
@@ -32,6 +33,7 @@ impl Recovery {
     ///
     /// # Errors
     /// When a folder is in use or unfit, the lake cannot be read, or another member still runs.
+    #[boxed]
     pub async fn plan(config: &Settings, others: &[PathBuf]) -> anyhow::Result<Self> {
         let folders = identify([&config.data_dir].into_iter().chain(others))?;
         ensure!(
@@ -105,6 +107,7 @@ impl Recovery {
     ///
     /// # Errors
     /// When a file cannot be written; the node does not start until a recovery has completed.
+    #[boxed]
     pub async fn execute(mut self) -> anyhow::Result<()> {
         let (folder, mut identity) = self.folders.remove(0);
         // The surviving control logs may end before the first key.

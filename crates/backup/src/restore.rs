@@ -13,6 +13,7 @@ use watershed_lake::{Lake, Watermark};
 use watershed_schema::proto::{ControlState, DeadLetter, LogAppend, RecentIds, RestoredBackup};
 use watershed_schema::{Seq, ShardId, TenantId};
 use watershed_storage::Settings;
+use watershed_supervision::boxed;
 
 use crate::control_copy::{ControlCopy, Version, copied_part};
 use crate::founder::{Founder, NODE};
@@ -50,6 +51,7 @@ pub struct Restored {
 /// # Errors
 /// When the backup is damaged, or the data folder or the lake is not empty. The data folder is then
 /// left as it was.
+#[boxed(?Send)]
 pub async fn restore(
     mut config: Settings,
     source: &str,

@@ -11,6 +11,7 @@ use iceberg::{
     TableIdent, TableRequirement, TableUpdate,
 };
 use rusqlite::params;
+use watershed_supervision::boxed;
 
 use crate::db::{Db, Guard, all, execute, first};
 use crate::tables::{Pointers, Tables, no_table, taken};
@@ -32,6 +33,7 @@ impl SqliteCatalog {
     ///
     /// # Errors
     /// When the file cannot be opened or is no such catalog.
+    #[boxed]
     pub async fn open(path: &Path, name: &str, warehouse: &str, io: FileIO) -> Result<Self> {
         let catalog = Self::new(name, warehouse, io)?;
         catalog.connect(path).await?;
@@ -54,6 +56,7 @@ impl SqliteCatalog {
     ///
     /// # Errors
     /// When the file cannot be opened or is not a catalog.
+    #[boxed]
     pub async fn connect(&self, path: &Path) -> Result<()> {
         self.tables.clear_cache();
         self.db.connect(path).await
@@ -71,6 +74,7 @@ impl SqliteCatalog {
     ///
     /// # Errors
     /// When the catalog file cannot be written.
+    #[boxed]
     pub async fn set_location(&self, namespace: &str, table: &str, location: &str) -> Result<()> {
         let values = [&self.name, namespace, table, location].map(str::to_owned);
         self.db
@@ -97,6 +101,7 @@ impl SqliteCatalog {
     ///
     /// # Errors
     /// [`ErrorKind::CatalogCommitConflicts`] when a requirement is not met or another was first: nothing is applied.
+    #[boxed]
     pub async fn commit_updates(
         &self,
         ident: &TableIdent,

@@ -10,6 +10,7 @@ use iceberg::{
     Catalog, Error, ErrorKind, Namespace, NamespaceIdent, Result, TableCommit, TableCreation,
     TableIdent, TableRequirement, TableUpdate,
 };
+use watershed_supervision::boxed;
 
 use crate::tables::{Pointers, Tables};
 
@@ -41,6 +42,7 @@ impl PointerCatalog {
     ///
     /// # Errors
     /// [`ErrorKind::CatalogCommitConflicts`] when a requirement is not met or another was first.
+    #[boxed]
     pub async fn commit_updates(
         &self,
         ident: &TableIdent,

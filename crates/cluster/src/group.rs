@@ -37,6 +37,7 @@ use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResponse;
 use openraft::{Config, Raft, ReadPolicy, SnapshotPolicy};
 use watershed_schema::{EntryKind, GroupId, Lsn, NodeId, Term};
+use watershed_supervision::boxed;
 
 pub use pulse::Pulse;
 pub use seed::Seed;
@@ -156,6 +157,7 @@ impl Group {
     ///
     /// # Errors
     /// [`GroupError::Stopped`] when the store or the state cannot be read.
+    #[boxed]
     pub async fn open(replica: Replica) -> Result<Self, GroupError> {
         let Replica {
             group,
@@ -202,6 +204,7 @@ impl Group {
     ///
     /// # Errors
     /// [`GroupError::NotMember`] when this node is not among the voters, [`GroupError::Stopped`].
+    #[boxed]
     pub async fn bootstrap(&self, voters: &[NodeId]) -> Result<(), GroupError> {
         self.join_elections().await?;
         if self
@@ -248,6 +251,7 @@ impl Group {
     }
 
     /// Makes a sleeping leader ready for writes and hand-overs. Its own methods do that by themselves.
+    #[boxed]
     pub async fn wake(&self) {
         self.heart.wake().await;
     }
@@ -256,6 +260,7 @@ impl Group {
     ///
     /// # Errors
     /// [`GroupError::NoLeader`] after `deadline`.
+    #[boxed]
     pub async fn wait_leader(&self, deadline: Duration) -> Result<NodeId, GroupError> {
         let waited = self
             .raft
@@ -272,6 +277,7 @@ impl Group {
     /// # Errors
     /// [`GroupError::NotLeader`]: nothing was written. [`GroupError::Unknown`] and [`GroupError::Stopped`] leave the
     /// outcome open.
+    #[boxed]
     pub async fn propose(&self, kind: EntryKind, payload: Bytes) -> Result<Applied, GroupError> {
         self.wake().await;
         self.raft
@@ -289,6 +295,7 @@ impl Group {
     ///
     /// # Errors
     /// As [`Self::propose`]; [`GroupError::NotLeader`] may name this node, which then leads in another term.
+    #[boxed]
     pub async fn propose_in(
         &self,
         term: Term,
@@ -319,6 +326,7 @@ impl Group {
     ///
     /// # Errors
     /// [`GroupError::NotLeader`], also for a leader that finds no quorum; [`GroupError::Stopped`].
+    #[boxed]
     pub async fn read_index(&self) -> Result<(), GroupError> {
         let confirmed = Box::pin(self.raft.ensure_linearizable(ReadPolicy::ReadIndex)).await;
         confirmed.map(drop).map_err(|error| match error {
@@ -339,6 +347,7 @@ impl Group {
     ///
     /// # Errors
     /// [`GroupError::Stopped`]; when it took longer than 10 s the purge may still happen.
+    #[boxed]
     pub async fn purge_upto(&self, lsn: Lsn) -> Result<(), GroupError> {
         let _one_at_a_time = self.purging.lock().await;
         self.kept_here(lsn).await?;
@@ -409,6 +418,7 @@ impl Group {
     ///
     /// # Errors
     /// [`GroupError::Stopped`] when it had failed.
+    #[boxed]
     pub async fn shutdown(&self) -> Result<(), GroupError> {
         self.raft.shutdown().await.map_err(|error| stopped(&error))
     }

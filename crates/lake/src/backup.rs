@@ -13,6 +13,7 @@ use iceberg::spec::{DataFileFormat, ManifestContentType, ManifestFile, Schema, S
 use serde::{Deserialize, Serialize};
 use watershed_schema::TenantId;
 use watershed_schema::proto::DeadLetter;
+use watershed_supervision::boxed;
 
 pub use checked_file::CheckedFile;
 pub use import::Import;
@@ -64,6 +65,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails, or a table has delete files.
+    #[boxed]
     pub async fn export(&self) -> Result<Vec<Export>, LakeError> {
         let shared = self.pin().await?;
         let (own, watermark) = (
@@ -134,6 +136,7 @@ impl Export {
     ///
     /// # Errors
     /// When the storage fails.
+    #[boxed]
     pub async fn files(&self, manifest: &ManifestFile) -> Result<Vec<ExportedFile>, LakeError> {
         let loaded = self.pinned.table.manifest_reader().read(manifest).await?;
         let live = loaded.entries().iter().filter(|entry| entry.is_alive());

@@ -19,6 +19,7 @@ use iceberg::table::Table;
 use iceberg::transaction::{ApplyTransactionAction, Transaction};
 use uuid::Uuid;
 use watershed_schema::{Epoch, Seq, ShardId};
+use watershed_supervision::boxed;
 
 use crate::catalog::pinned::PinnedCatalog;
 use crate::catalog::refs::main_retention;
@@ -90,6 +91,7 @@ impl Lake {
     /// # Errors
     /// [`LakeError::Fenced`], [`LakeError::NotContiguous`] and [`LakeError::Mixed`] are final. [`LakeError::Iceberg`] means
     /// unknown: come again with the same `commit_id`.
+    #[boxed]
     pub async fn commit(&self, request: &CommitRequest) -> Result<Committed, LakeError> {
         self.commit_on(None, request).await
     }
@@ -98,6 +100,7 @@ impl Lake {
     ///
     /// # Errors
     /// As [`Lake::commit`].
+    #[boxed]
     pub async fn commit_on(
         &self,
         mut loaded: Option<Pinned>,

@@ -19,6 +19,7 @@ use std::sync::Arc;
 
 use iceberg::spec::{ManifestFile, Snapshot};
 use iceberg::{Catalog, ErrorKind, TableIdent};
+use watershed_supervision::boxed;
 
 use crate::storage::{Files, Guard};
 use crate::table::WATERMARK;
@@ -28,6 +29,7 @@ use crate::{Lake, LakeError, Pinned, Watermark};
 ///
 /// # Errors
 /// When the catalog or the storage fails.
+#[boxed]
 pub async fn peek(catalog: Arc<dyn Catalog>, files: &Files) -> Result<Option<Pinned>, LakeError> {
     let ident = TableIdent::from_strs(["watershed", "events"])?;
     match catalog.load_table(&ident).await {
@@ -48,6 +50,7 @@ pub async fn peek(catalog: Arc<dyn Catalog>, files: &Files) -> Result<Option<Pin
 ///
 /// # Errors
 /// When the file cannot be read.
+#[boxed]
 pub async fn peek_file(location: &str, files: &Files) -> Result<Pinned, LakeError> {
     let ident = TableIdent::from_strs(["watershed", "events"])?;
     let table =
@@ -69,6 +72,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn highest_watermark(&self) -> Result<Watermark, LakeError> {
         let mut highest = Watermark::new();
         for table in self.tables().await? {

@@ -12,6 +12,7 @@ pub(crate) mod round;
 use std::time::Instant;
 
 use watershed_schema::Epoch;
+use watershed_supervision::boxed;
 
 use crate::partitioning::Partitioning;
 use crate::table::erasure;
@@ -25,6 +26,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn is_erasure_due(&self) -> Result<bool, LakeError> {
         let tables = self.pin_all().await?;
         Ok(tables
@@ -36,6 +38,7 @@ impl Lake {
     ///
     /// # Errors
     /// As [`Lake::compact_in`].
+    #[boxed]
     pub async fn compact(
         &self,
         limits: &CompactionLimits,
@@ -57,6 +60,7 @@ impl Lake {
     /// [`LakeError::Overtaken`] when another writer came first and [`LakeError::Fenced`]: nothing is changed.
     /// [`LakeError::NotCompactable`] for a table that others have given deletes, or a catalog without [`crate::Updates`].
     /// [`LakeError::Iceberg`] may mean unknown: the next round sees what is the case.
+    #[boxed]
     pub async fn compact_in(
         &self,
         round: &Round<'_>,
@@ -92,6 +96,7 @@ impl Lake {
     ///
     /// # Errors
     /// As [`Lake::compact_in`].
+    #[boxed]
     pub async fn delete(
         &self,
         filter: &DeleteFilter,
@@ -112,6 +117,7 @@ impl Lake {
     ///
     /// # Errors
     /// As [`Lake::compact_in`], once the other tables are done.
+    #[boxed]
     pub async fn delete_in(
         &self,
         round: &Round<'_>,
@@ -144,6 +150,7 @@ impl Lake {
     ///
     /// # Errors
     /// As [`Lake::expire_in`].
+    #[boxed]
     pub async fn expire(
         &self,
         retention: &SnapshotRetention,
@@ -161,6 +168,7 @@ impl Lake {
     /// [`LakeError::Overtaken`] when another commit needs what was to go and [`LakeError::Fenced`]: nothing is changed.
     /// [`LakeError::NotCompactable`] for a table whose `gc.enabled` is off, or a catalog without [`crate::Updates`].
     /// [`LakeError::Iceberg`] may mean unknown: then no file is deleted.
+    #[boxed]
     pub async fn expire_in(
         &self,
         round: &Round<'_>,
@@ -188,6 +196,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog fails.
+    #[boxed]
     pub async fn delete_again(&self, paths: &[String]) -> Result<Vec<String>, LakeError> {
         let mut left = Vec::new();
         for pinned in self.pin_all().await? {
@@ -211,6 +220,7 @@ impl Lake {
     /// # Errors
     /// [`LakeError::Fenced`], [`LakeError::NotCompactable`] for a listing that lacks what a table names or a table whose
     /// `gc.enabled` is off, and [`LakeError::Iceberg`]: then nothing of that table is removed.
+    #[boxed]
     pub async fn remove_orphans(
         &self,
         rule: &OrphanRule,
@@ -231,6 +241,7 @@ impl Lake {
     ///
     /// # Errors
     /// As [`EventTable::partition_by`].
+    #[boxed]
     pub async fn partition_by(&self, by: Partitioning) -> Result<(), LakeError> {
         for table in self.tables().await? {
             table.partition_by(by).await?;
@@ -242,6 +253,7 @@ impl Lake {
     ///
     /// # Errors
     /// As [`EventTable::snapshots`].
+    #[boxed]
     pub async fn snapshots(&self) -> Result<Vec<SnapshotInfo>, LakeError> {
         self.shared.snapshots().await
     }
@@ -250,6 +262,7 @@ impl Lake {
     ///
     /// # Errors
     /// [`LakeError::UnknownTable`]; when the catalog or the storage fails.
+    #[boxed]
     pub async fn table(&self, name: &str) -> Result<EventTable, LakeError> {
         if name.is_empty() || name == self.shared.name() {
             return Ok(self.shared.clone());

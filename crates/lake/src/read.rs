@@ -20,6 +20,7 @@ use iceberg::spec::DataContentType;
 use iceberg::table::Table;
 use tokio::sync::watch;
 use watershed_schema::Column;
+use watershed_supervision::boxed;
 
 use crate::cache::shared;
 use crate::format::encoding;
@@ -71,6 +72,7 @@ impl EventTable {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn pin(&self) -> Result<Pinned, LakeError> {
         Pinned::current(self.load().await?, &self.files)
     }
@@ -81,6 +83,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn pin(&self) -> Result<Pinned, LakeError> {
         self.shared.pin().await
     }
@@ -89,6 +92,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn pin_all(&self) -> Result<Vec<Pinned>, LakeError> {
         let mut tables = vec![self.pin().await?];
         for own in self.shared.own_tables(&tables[0].table)? {
@@ -133,6 +137,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When manifests cannot be read.
+    #[boxed]
     pub async fn files(&self, filter: &FileFilter) -> Result<Vec<FileToRead>, LakeError> {
         let data =
             |entry: &Entry| (entry.content == DataContentType::Data).then(|| entry.file.clone());

@@ -19,6 +19,7 @@ use iceberg::table::Table;
 use iceberg::transaction::{ApplyTransactionAction, Transaction};
 use iceberg::{Catalog, ErrorKind, TableCreation, TableIdent};
 use watershed_schema::{Epoch, Seq, ShardId, TenantId};
+use watershed_supervision::boxed;
 
 use crate::catalog::pinned::PinnedCatalog;
 use crate::partitioning::Partitioning;
@@ -107,6 +108,7 @@ impl EventTable {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn watermark(&self) -> Result<Watermark, LakeError> {
         watermark_of(&self.load().await?)
     }

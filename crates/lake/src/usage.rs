@@ -8,6 +8,7 @@ use std::ops::RangeInclusive;
 use bytes::Bytes;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use watershed_schema::{Column, TenantId};
+use watershed_supervision::boxed;
 use watershed_usage::{Counts, Day, Key, Ledger, Part, Tally};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
@@ -33,6 +34,7 @@ impl<'a> FilesByDay<'a> {
     ///
     /// # Errors
     /// When manifests cannot be read.
+    #[boxed]
     pub async fn list(tables: &'a [Pinned], days: &RangeInclusive<Day>) -> Result<Self, LakeError> {
         let filter = FileFilter {
             from_us: Some(days.start().start_us()).filter(|_| *days != Day::ALL),
@@ -69,6 +71,7 @@ impl<'a> FilesByDay<'a> {
     ///
     /// # Errors
     /// When a file cannot be read.
+    #[boxed]
     pub async fn update(
         &self,
         day: Day,
@@ -110,6 +113,7 @@ impl<'a> FilesByDay<'a> {
     ///
     /// # Errors
     /// When a file cannot be read.
+    #[boxed]
     pub async fn unrecorded(&self) -> Result<Tally, LakeError> {
         let mut all = Tally::default();
         for (table, file) in &self.unbounded {
@@ -198,6 +202,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When the storage fails.
+    #[boxed]
     pub async fn read_ledger(&self, day: Day) -> Result<Ledger, LakeError> {
         let Some((json, _)) = self.read_side_file(&ledger_name(day)).await? else {
             return Ok(Ledger::default());
@@ -212,6 +217,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When the storage fails.
+    #[boxed]
     pub async fn write_ledger(&self, day: Day, ledger: &Ledger) -> Result<(), LakeError> {
         let json = Bytes::from(serde_json::to_vec(ledger)?);
         self.write_side_file(&ledger_name(day), json).await

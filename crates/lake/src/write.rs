@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 use watershed_schema::Epoch;
 use watershed_schema::arrow::ColumnsBuilder;
+use watershed_supervision::boxed;
 
 use crate::cache::filter_cache::Key;
 use crate::format::paths::{Folders, Names};
@@ -95,6 +96,7 @@ impl Lake {
     ///
     /// # Errors
     /// When a row is damaged or storage fails; files already written stay, as orphans.
+    #[boxed]
     pub async fn write(&self, rows: &Rows, epoch: Epoch) -> Result<Staged, LakeError> {
         self.write_named(None, std::slice::from_ref(rows), epoch, None)
             .await
@@ -104,6 +106,7 @@ impl Lake {
     ///
     /// # Errors
     /// As [`Lake::write`].
+    #[boxed]
     pub async fn write_apart(&self, rows: &Rows, epoch: Epoch) -> Result<Staged, LakeError> {
         self.write_named(
             None,
@@ -119,6 +122,7 @@ impl Lake {
     ///
     /// # Errors
     /// As [`Lake::write`].
+    #[boxed]
     pub async fn write_together(
         &self,
         shared: &Pinned,

@@ -73,7 +73,7 @@ pub fn serve<'a>(
     reloads: Reloads,
     started: &'a dyn Fn(&Started),
 ) -> LocalBoxFuture<'a, anyhow::Result<()>> {
-    // The body of an `async fn` is compiled into each crate that awaits it; a boxed one only here.
+    // As `#[boxed]` does, but this future is not `Send`.
     Box::pin(run(config, shutdown, reloads, started))
 }
 

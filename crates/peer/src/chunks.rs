@@ -15,6 +15,7 @@ use async_trait::async_trait;
 use bytes::{Bytes, BytesMut};
 use tokio::time::Instant;
 use watershed_schema::NodeId;
+use watershed_supervision::boxed;
 
 use crate::limits::BODY_BYTES_MAX;
 use crate::{CallError, Fabric, Refused, Request, Service};
@@ -28,6 +29,7 @@ impl Fabric {
     ///
     /// # Errors
     /// As [`Self::call`].
+    #[boxed]
     pub async fn send_chunked(
         &self,
         to: NodeId,
@@ -52,6 +54,7 @@ impl Fabric {
     ///
     /// # Errors
     /// As [`Self::call`].
+    #[boxed]
     pub async fn call_chunked(
         &self,
         to: NodeId,

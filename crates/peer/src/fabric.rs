@@ -14,6 +14,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsAcceptor;
 use watershed_schema::NodeId;
+use watershed_supervision::boxed;
 
 use crate::config::check_address;
 use crate::credentials::{Credential, Credentials, read_identity};
@@ -60,6 +61,7 @@ impl Fabric {
     ///
     /// # Errors
     /// A setting that is not valid, an address that is taken, certificates that cannot be used, a second fabric.
+    #[boxed]
     pub async fn start(config: Config, service: Arc<dyn Service>) -> Result<Self, StartError> {
         config.check()?;
         let refuse = |source| StartError::Listen {
@@ -101,6 +103,7 @@ impl Fabric {
     }
 
     /// Returns when an authenticated member has refused this node as removed from the cluster.
+    #[boxed]
     pub async fn removed(&self) {
         drop(self.home.removed.subscribe().wait_for(|is| *is).await);
     }
@@ -117,6 +120,7 @@ impl Fabric {
     ///
     /// # Errors
     /// The address is not `host:port`, or this node is stopping. An unreachable node is no error.
+    #[boxed]
     pub async fn set_peer(&self, node: NodeId, address: &str) -> Result<(), DialError> {
         check_address(address)?;
         if node == self.home.me {
@@ -131,11 +135,13 @@ impl Fabric {
     }
 
     /// Ends the connection to a node and refuses it from now on, until [`Self::set_peer`] names it again.
+    #[boxed]
     pub async fn remove_peer(&self, node: NodeId) {
         self.directory.remove(node).await;
     }
 
     /// Ends what there is with a node: it is dialled no more, and may come back.
+    #[boxed]
     pub async fn forget_peer(&self, node: NodeId) {
         self.directory.forget(node).await;
     }
@@ -145,6 +151,7 @@ impl Fabric {
     ///
     /// # Errors
     /// The address is unreachable, or one side refuses the other. There is no retry.
+    #[boxed]
     pub async fn dial_seed(&self, address: &str) -> Result<NodeId, DialError> {
         let (Dialled::Adopted(node) | Dialled::Superseded(node)) =
             dial(&self.home, &*self.directory, address, None).await?;
@@ -157,6 +164,7 @@ impl Fabric {
     }
 
     /// Waits until there is a session with a node; whether there is one.
+    #[boxed]
     pub async fn connected(&self, node: NodeId, deadline: Duration) -> bool {
         match self.directory.get(node) {
             Some(peer) => timeout(deadline, peer.connected()).await.unwrap_or(false),
@@ -168,6 +176,7 @@ impl Fabric {
     ///
     /// # Errors
     /// [`CallError`]; [`CallError::nothing_was_sent`] says whether the peer may have seen the call.
+    #[boxed]
     pub async fn call(
         &self,
         to: NodeId,
@@ -186,6 +195,7 @@ impl Fabric {
     ///
     /// # Errors
     /// The node is unknown or unreachable, or accepts no tunnels.
+    #[boxed]
     pub async fn open_tunnel(&self, to: NodeId) -> Result<Tunnel, DialError> {
         let address = self.directory.get(to).and_then(|peer| peer.state().address);
         let address =
@@ -209,6 +219,7 @@ impl Fabric {
     }
 
     /// Ends all connections and all tasks. Calls under way end with [`CallError::Unknown`].
+    #[boxed]
     pub async fn stop(self) {
         self.listening.abort();
         if let Err(error) = self.listening.await

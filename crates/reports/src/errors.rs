@@ -12,6 +12,7 @@ use serde_json::Value;
 use watershed_grouping::short_type;
 use watershed_query::QueryError;
 use watershed_schema::DAY_US;
+use watershed_supervision::boxed;
 
 pub use changes::KnownErrors;
 pub use marks::{Change, ErrorStatus, Marks};
@@ -128,6 +129,7 @@ impl Marks {
 
 impl Reader {
     /// Lists the groups. Counting their persons reads the whole range a second time.
+    #[boxed]
     pub async fn errors(
         &self,
         selection: &Selection,
@@ -150,6 +152,7 @@ impl Reader {
     }
 
     /// Describes the group that has the events with a fingerprint, if the selection has any.
+    #[boxed]
     pub async fn error(
         &self,
         selection: &Selection,
@@ -177,6 +180,7 @@ impl Reader {
     }
 
     /// Describes a group in a range of the same length that has its last occurrence, whatever the search.
+    #[boxed]
     pub async fn last_of_error(
         &self,
         selection: &Selection,

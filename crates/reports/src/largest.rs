@@ -8,6 +8,7 @@ use serde_json::value::RawValue;
 use watershed_query::QueryError;
 use watershed_schema::DAY_US;
 use watershed_schema::proto::{Largest, LargestResponse};
+use watershed_supervision::boxed;
 
 use crate::exact::Exact;
 use crate::selection::between;
@@ -36,6 +37,7 @@ struct Sum {
 
 impl Reader {
     /// Estimates them for the 24 hours before this time.
+    #[boxed]
     pub async fn largest(&self, now_us: i64) -> Result<LargestResponse, QueryError> {
         let day = Selection {
             search: String::new(),

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use watershed_panels::Labels;
 use watershed_query::{QueryError, search_condition, search_terms};
 use watershed_schema::{Column, Kind};
+use watershed_supervision::boxed;
 
 use crate::selection::Selection;
 use crate::{Reader, whole};
@@ -43,6 +44,7 @@ struct Sizes {
 
 impl Reader {
     /// Compares the events of a selection that match the search `chosen` with its other events.
+    #[boxed]
     pub async fn outliers(
         &self,
         selection: &Selection,

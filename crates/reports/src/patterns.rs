@@ -9,6 +9,7 @@ use watershed_grouping::Pattern;
 use watershed_query::QueryError;
 use watershed_schema::conventions::LEVELS;
 use watershed_schema::proto::Largest;
+use watershed_supervision::boxed;
 
 use crate::Reader;
 use crate::exact::Exact;
@@ -103,6 +104,7 @@ impl LogPatterns {
 
 impl Reader {
     /// Lists the patterns, and compares them with the preceding range of the same length.
+    #[boxed]
     pub async fn log_patterns(&self, selection: &Selection) -> Result<LogPatterns, QueryError> {
         let mut rows: Vec<Row> = self.select(statement(selection)).await?;
         let has_more = rows.len() > TEMPLATES_MAX;

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_query::QueryError;
 use watershed_schema::sql::literal;
+use watershed_supervision::boxed;
 
 use crate::selection::{Selection, between, list};
 use crate::{Reader, whole};
@@ -75,6 +76,7 @@ impl Reader {
     }
 
     /// The persons of a selection. With `who`, those whose id, name or e-mail address it is a part of, at any time.
+    #[boxed]
     pub async fn persons(&self, selection: &Selection, who: &str) -> Result<Persons, QueryError> {
         if who.len() > WHO_BYTES_MAX {
             let message = format!("has {} bytes, limit {WHO_BYTES_MAX}", who.len());
@@ -110,6 +112,7 @@ impl Reader {
     }
 
     /// The most recently active sessions that match the search as a whole.
+    #[boxed]
     pub async fn find_sessions(&self, selection: &Selection) -> Result<Vec<Session>, QueryError> {
         let Selection { from_us, to_us, .. } = *selection;
         let events = match whole::condition(
@@ -128,6 +131,7 @@ impl Reader {
     }
 
     /// The sessions with these ids, the newest first.
+    #[boxed]
     pub async fn sessions(&self, ids: &[String]) -> Result<Vec<Session>, QueryError> {
         match ids.len() {
             0 => return Ok(Vec::new()),

@@ -10,6 +10,7 @@ use serde_json::Value;
 use watershed_memory::{Purpose, Reservation};
 use watershed_query::QueryError;
 use watershed_schema::{Column, Kind};
+use watershed_supervision::boxed;
 
 use crate::Reader;
 
@@ -39,6 +40,7 @@ pub struct Sample {
 
 impl Reader {
     /// The events that each of these texts selects after `WHERE`.
+    #[boxed]
     pub async fn sample(&self, selections: &[String]) -> Result<Sample, QueryError> {
         let (mut sample, names) = (Sample::new(self), names(columns()));
         for rest in selections {

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_panels::Labels;
 use watershed_query::{QueryError, search_condition, search_field};
+use watershed_supervision::boxed;
 
 use crate::Reader;
 use crate::selection::{MICROS, Selection, between, list};
@@ -93,6 +94,7 @@ pub(crate) fn finals(columns: &str, names: &[&str], times: &str, search: &str) -
 
 impl Reader {
     /// The figures for each value of the field `by` and each step of time, if those are given.
+    #[boxed]
     pub async fn web_vitals(
         &self,
         selection: &Selection,

@@ -12,6 +12,7 @@ use watershed_actors::{ObjectError, ObjectKey, now_us};
 use watershed_alerts::{Alert, Group, Rule, RuleFile, Silence, Silences};
 use watershed_schema::TenantId;
 use watershed_schema::proto::{self, ApplyRulesRequest, ApplyRulesResponse, Object};
+use watershed_supervision::boxed;
 
 pub(crate) use evaluate::{BATCH_MAX, Evaluator};
 pub(crate) use held::{Held, Share};
@@ -45,6 +46,7 @@ fn to_proto(alert: &Alert, tenant: &TenantId, end_ms: i64) -> proto::Alert {
 
 impl Service {
     /// Creates or replaces the groups of a file.
+    #[boxed]
     pub async fn apply_rules(
         &self,
         caller: &Caller,

@@ -13,6 +13,7 @@ use watershed_reports::Analytics as _;
 pub use watershed_schema::proto::analytics_request::Question;
 pub use watershed_schema::proto::analytics_response::Said as Reply;
 use watershed_schema::{TenantId, proto};
+use watershed_supervision::boxed;
 
 use crate::Service;
 use crate::failure::Failures;
@@ -21,6 +22,7 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Service {
     /// Runs an analytics request. The reply is of the same kind.
+    #[boxed]
     pub async fn analyze(&self, caller: &Caller, request: &Question) -> Result<Reply, Refusal> {
         let tenant = self.reader(caller).await?;
         let reply = run(&self.engine, &tenant, request).await;
@@ -28,6 +30,7 @@ impl Service {
     }
 
     /// Like [`Service::analyze`], with progress reports before the result.
+    #[boxed]
     pub async fn analyze_with_progress(
         &self,
         caller: &Caller,
@@ -56,6 +59,7 @@ impl Service {
     }
 
     /// The paths that occur in the JSON columns of a time range.
+    #[boxed]
     pub async fn paths(
         &self,
         caller: &Caller,
@@ -67,6 +71,7 @@ impl Service {
     }
 
     /// All events of a trace or a session, as an encoded `GetTraceResponse`.
+    #[boxed]
     pub async fn lookup(&self, caller: &Caller, kind: Lookup, id: &str) -> Result<Bytes, Refusal> {
         let tenant = self.reader(caller).await?;
         let events = self.engine.lookup(&tenant, kind, id).await;

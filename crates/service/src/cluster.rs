@@ -7,11 +7,13 @@ use watershed_schema::proto::{
     BackupRequest, DescribeClusterResponse, NodeState, SpreadRequest, TransferLeaderRequest,
 };
 use watershed_schema::{GroupId, NodeId, ShardId, TenantId};
+use watershed_supervision::boxed;
 
 use crate::Service;
 
 impl Service {
     /// The nodes and replicas of the cluster.
+    #[boxed]
     pub async fn describe_cluster(
         &self,
         caller: &Caller,
@@ -21,6 +23,7 @@ impl Service {
     }
 
     /// Drains, resumes or removes a node.
+    #[boxed]
     pub async fn set_node_state(
         &self,
         caller: &Caller,
@@ -34,6 +37,7 @@ impl Service {
     }
 
     /// Makes another replica the leader of a shard.
+    #[boxed]
     pub async fn transfer_leader(
         &self,
         caller: &Caller,
@@ -54,6 +58,7 @@ impl Service {
     }
 
     /// Raises the number of shards.
+    #[boxed]
     pub async fn set_shards(&self, caller: &Caller, shards: u32) -> Result<(), Refusal> {
         caller.require(Access::ClusterAdmin)?;
         caller.audit_detail("shards", shards);
@@ -62,6 +67,7 @@ impl Service {
     }
 
     /// Sends a tenant's new events to a number of shards.
+    #[boxed]
     pub async fn spread(&self, caller: &Caller, request: SpreadRequest) -> Result<(), Refusal> {
         caller.require(Access::ClusterAdmin)?;
         let tenant =

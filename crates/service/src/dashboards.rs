@@ -7,6 +7,7 @@ use watershed_panels::{Dashboard, READY_MADE};
 use watershed_promql::NAME;
 use watershed_query::Listing;
 use watershed_schema::proto::{ListObjectsRequest, Object};
+use watershed_supervision::boxed;
 
 use crate::Service;
 use crate::objects::{DASHBOARD, ready_made};
@@ -35,6 +36,7 @@ struct Present {
 
 impl Service {
     /// Lists the dashboards. Finding the ready-made ones takes two queries.
+    #[boxed]
     pub async fn dashboards(
         &self,
         caller: &Caller,

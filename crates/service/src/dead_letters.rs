@@ -3,6 +3,7 @@
 use watershed_access::{Access, Caller, Refusal};
 use watershed_lake::Rows;
 use watershed_schema::{Row, event_json, proto};
+use watershed_supervision::boxed;
 
 use crate::Service;
 
@@ -12,6 +13,7 @@ const ROWS_MAX: u32 = 10_000;
 
 impl Service {
     /// All dead letters of the cluster.
+    #[boxed]
     pub async fn list_dead_letters(
         &self,
         caller: &Caller,
@@ -24,6 +26,7 @@ impl Service {
     }
 
     /// A dead letter and its first rows.
+    #[boxed]
     pub async fn get_dead_letter(
         &self,
         caller: &Caller,
@@ -50,6 +53,7 @@ impl Service {
     }
 
     /// Archives dead letters again; all of them if `names` is empty.
+    #[boxed]
     pub async fn replay_dead_letters(
         &self,
         caller: &Caller,
@@ -64,6 +68,7 @@ impl Service {
     }
 
     /// Deletes dead letters and their events.
+    #[boxed]
     pub async fn purge_dead_letters(
         &self,
         caller: &Caller,

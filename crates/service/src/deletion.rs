@@ -14,6 +14,7 @@ use watershed_access::{Access, Caller, Refusal};
 use watershed_actors::{DELETION_CANCELLED, MaintenanceError};
 use watershed_query::Param;
 use watershed_schema::proto;
+use watershed_supervision::boxed;
 
 use crate::Service;
 use crate::failure::Failures;
@@ -73,6 +74,7 @@ impl RowsToDelete {
 
 impl Service {
     /// Deletes rows of the caller's tenant. Some searches are refused unless they are confirmed.
+    #[boxed]
     pub async fn delete_rows(
         &self,
         caller: &Caller,
@@ -130,6 +132,7 @@ impl Service {
     }
 
     /// Ends an unfinished deletion of the caller's tenant, and reports what it had removed.
+    #[boxed]
     pub async fn cancel_deletion(
         &self,
         caller: &Caller,

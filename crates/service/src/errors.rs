@@ -7,6 +7,7 @@ use watershed_query::QueryError;
 use watershed_reports::Reader;
 use watershed_reports::errors::{Change, KnownErrors, Marks};
 use watershed_schema::TenantId;
+use watershed_supervision::boxed;
 
 use crate::objects::{audited_key, refusal};
 use crate::{ErrorDetails, ErrorGroups, ErrorStatus, Selection, Service};
@@ -15,6 +16,7 @@ const KIND: &str = "error_status";
 
 impl Service {
     /// Lists the groups. Counting their persons reads the whole range a second time.
+    #[boxed]
     pub async fn errors(
         &self,
         caller: &Caller,
@@ -32,6 +34,7 @@ impl Service {
     }
 
     /// Describes one group. If the selection has none of its events, `may_move` finds its last occurrence.
+    #[boxed]
     pub async fn error(
         &self,
         caller: &Caller,
@@ -76,6 +79,7 @@ impl Service {
     }
 
     /// Resolves, ignores or reopens a group.
+    #[boxed]
     pub async fn set_error_status(
         &self,
         caller: &Caller,
@@ -88,6 +92,7 @@ impl Service {
     }
 
     /// Merges a group into another, or with `None` separates it again.
+    #[boxed]
     pub async fn merge_error(
         &self,
         caller: &Caller,

@@ -16,6 +16,7 @@ use watershed_memory::request::Scope;
 use watershed_memory::{BRIEF_WAIT, Purpose};
 use watershed_schema::Placeholders;
 use watershed_sources::{Context, Origin, Rejects, Warning, Warnings, Written};
+use watershed_supervision::boxed;
 
 use crate::enforcement::Policies;
 use crate::reserved::Reserved;
@@ -60,6 +61,7 @@ impl Service {
 
     /// Decodes, redacts and appends a request after [`Service::admit`]. Returns once all its valid
     /// records are durable.
+    #[boxed]
     pub async fn ingest(
         &self,
         caller: &Caller,
@@ -94,6 +96,7 @@ impl Service {
     }
 
     /// Like [`Service::ingest`], for a request that may come from a visitor.
+    #[boxed]
     pub async fn ingest_from(
         &self,
         origin: Origin,

@@ -3,6 +3,7 @@
 use watershed_access::{Access, Caller, Refusal};
 use watershed_lake::{FileInfo, Lake, LakeError, Moment, PartitionInfo, Pinned, SnapshotInfo};
 use watershed_schema::proto;
+use watershed_supervision::boxed;
 
 use crate::Service;
 
@@ -25,6 +26,7 @@ impl Service {
     }
 
     /// Runs the maintenance of all tables now, also with a retention that a policy has just shortened.
+    #[boxed]
     pub async fn maintain(
         &self,
         caller: &Caller,
@@ -42,6 +44,7 @@ impl Service {
     }
 
     /// The snapshots of a table, newest first.
+    #[boxed]
     pub async fn list_snapshots(
         &self,
         caller: &Caller,
@@ -59,6 +62,7 @@ impl Service {
     }
 
     /// The files of a snapshot.
+    #[boxed]
     pub async fn list_files(
         &self,
         caller: &Caller,
@@ -93,6 +97,7 @@ impl Service {
     }
 
     /// The partitions of a snapshot, and the names of all tables.
+    #[boxed]
     pub async fn describe_lake(
         &self,
         caller: &Caller,

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use watershed_promql::{Answer, Labels};
 use watershed_query::{Charged, Listing, PromQuery, QueryError};
 use watershed_series::{Cardinality, Exemplars, Metadata};
+use watershed_supervision::boxed;
 
 use crate::failure::Failures;
 use crate::{Caller, Refusal, Service};
@@ -25,24 +26,28 @@ fn refusal(caller: &Caller, error: &QueryError) -> Refusal {
 
 impl Service {
     /// Evaluates PromQL.
+    #[boxed]
     pub async fn promql(&self, caller: &Caller, query: PromQuery) -> Outcome<Answer> {
         let answer = self.engine.promql(&self.reader(caller).await?, query);
         answer.await.map_err(|error| refusal(caller, &error))
     }
 
     /// The exemplars of the series that a query selects.
+    #[boxed]
     pub async fn exemplars(&self, caller: &Caller, query: PromQuery) -> Outcome<Exemplars> {
         let found = self.engine.exemplars(&self.reader(caller).await?, query);
         found.await.map_err(|error| refusal(caller, &error))
     }
 
     /// The labels of series.
+    #[boxed]
     pub async fn series(&self, caller: &Caller, of: Listing) -> Outcome<BTreeSet<Labels>> {
         let found = self.engine.series(&self.reader(caller).await?, of);
         found.await.map_err(|error| refusal(caller, &error))
     }
 
     /// The values of a label, or without one the names of labels.
+    #[boxed]
     pub async fn labels(
         &self,
         caller: &Caller,
@@ -54,6 +59,7 @@ impl Service {
     }
 
     /// The descriptions of metrics.
+    #[boxed]
     pub async fn metric_metadata(
         &self,
         caller: &Caller,
@@ -64,6 +70,7 @@ impl Service {
     }
 
     /// The `limit` metrics and labels with the most series.
+    #[boxed]
     pub async fn cardinality(
         &self,
         caller: &Caller,

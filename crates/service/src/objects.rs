@@ -11,6 +11,7 @@ use watershed_schema::proto::{
     DeleteObjectRequest, GetObjectRequest, ListObjectsRequest, ListObjectsResponse, Object,
     PutObjectRequest, PutObjectResponse,
 };
+use watershed_supervision::boxed;
 
 use crate::Service;
 
@@ -78,6 +79,7 @@ fn checked(kind: &str, name: &str, value: Bytes) -> Result<Bytes, Invalid> {
 
 impl Service {
     /// Creates an object, or replaces the expected version.
+    #[boxed]
     pub async fn put_object(
         &self,
         caller: &Caller,
@@ -102,6 +104,7 @@ impl Service {
     }
 
     /// Returns an object. A ready-made dashboard has the version 0.
+    #[boxed]
     pub async fn get_object(
         &self,
         caller: &Caller,
@@ -120,6 +123,7 @@ impl Service {
     }
 
     /// Returns all objects of a kind, ordered by name.
+    #[boxed]
     pub async fn list_objects(
         &self,
         caller: &Caller,
@@ -133,6 +137,7 @@ impl Service {
     }
 
     /// Deletes the expected version of an object.
+    #[boxed]
     pub async fn delete_object(
         &self,
         caller: &Caller,

@@ -15,6 +15,7 @@ use watershed_schema::TenantId;
 use watershed_schema::proto::{
     GetPolicyRequest, ListPoliciesResponse, Object, PolicyRequest, StoredPolicy,
 };
+use watershed_supervision::boxed;
 
 use crate::Service;
 use crate::alerts::now_ms;
@@ -106,6 +107,7 @@ fn which(request: &PolicyRequest) -> GetPolicyRequest {
 
 impl Service {
     /// The defaults, and the stored policies of the tenants that the caller may query.
+    #[boxed]
     pub async fn list_policies(&self, caller: &Caller) -> Result<ListPoliciesResponse, Refusal> {
         caller.require(Access::Query)?;
         let mut policies = Vec::new();
@@ -119,6 +121,7 @@ impl Service {
     }
 
     /// The policy of the caller's tenant, or the defaults.
+    #[boxed]
     pub async fn get_policy(
         &self,
         caller: &Caller,
@@ -128,6 +131,7 @@ impl Service {
     }
 
     /// Checks and stores a document. Each node obeys it as soon as its control log has it.
+    #[boxed]
     pub async fn apply_policy(
         &self,
         caller: &Caller,
@@ -151,6 +155,7 @@ impl Service {
     }
 
     /// Deletes the caller's document. That of the other author stays.
+    #[boxed]
     pub async fn delete_policy(
         &self,
         caller: &Caller,

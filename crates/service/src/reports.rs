@@ -4,6 +4,7 @@ use watershed_access::{Caller, Refusal};
 use watershed_query::QueryError;
 use watershed_reports::Reader;
 use watershed_reports::sample::Sample;
+use watershed_supervision::boxed;
 
 use crate::failure::Failures;
 use crate::{
@@ -27,6 +28,7 @@ impl Service {
     }
 
     /// The frequent values of fields.
+    #[boxed]
     pub async fn facets(
         &self,
         caller: &Caller,
@@ -37,6 +39,7 @@ impl Service {
     }
 
     /// The patterns of log messages.
+    #[boxed]
     pub async fn log_patterns(
         &self,
         caller: &Caller,
@@ -49,6 +52,7 @@ impl Service {
     }
 
     /// The values of the events that each of these texts selects after `WHERE`.
+    #[boxed]
     pub async fn sample(&self, caller: &Caller, selections: &[String]) -> Result<Sample, Refusal> {
         self.report(
             caller,
@@ -58,6 +62,7 @@ impl Service {
     }
 
     /// The fields that set the events of the search `chosen` apart.
+    #[boxed]
     pub async fn outliers(
         &self,
         caller: &Caller,
@@ -71,6 +76,7 @@ impl Service {
     }
 
     /// The figures of web vitals, by a field and by time.
+    #[boxed]
     pub async fn web_vitals(
         &self,
         caller: &Caller,
@@ -85,6 +91,7 @@ impl Service {
     }
 
     /// The persons of a selection, or those that `who` finds.
+    #[boxed]
     pub async fn persons(
         &self,
         caller: &Caller,
@@ -98,6 +105,7 @@ impl Service {
     }
 
     /// The sessions with these ids, or else those of the selection.
+    #[boxed]
     pub async fn sessions(
         &self,
         caller: &Caller,

@@ -23,6 +23,7 @@ use tokio_util::task::AbortOnDropHandle;
 use watershed_cluster::ControlView;
 use watershed_query::request_threads;
 use watershed_schema::TenantId;
+use watershed_supervision::boxed;
 use watershed_supervision::restarted;
 
 use crate::Service;
@@ -57,6 +58,7 @@ struct Tasks {
 impl Service {
     /// Evaluates the rules of all tenants while this node leads the control group, and otherwise runs
     /// queries for the leader.
+    #[boxed]
     pub async fn run_rules(&self) -> Infallible {
         if self.parts.are_rules_paused {
             tracing::warn!("this node evaluates no alert rules, because of alerts.paused");

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use watershed_access::{Callback, Refusal};
 use watershed_schema::proto::CreatedKey;
+use watershed_supervision::boxed;
 
 use crate::Service;
 
@@ -15,11 +16,13 @@ impl Service {
     }
 
     /// As [`watershed_access::SignIn::start`].
+    #[boxed]
     pub async fn start_sign_in(&self, redirect_url: &str) -> Result<(String, String), Refusal> {
         Box::pin(self.auth().sign_in()?.start(redirect_url)).await
     }
 
     /// As [`watershed_access::Auth::finish_sign_in`].
+    #[boxed]
     pub async fn finish_sign_in(
         &self,
         client: Option<IpAddr>,

@@ -17,6 +17,7 @@ use watershed_schema::proto::{
     UploadSourceMapsRequest, UploadSourceMapsResponse,
 };
 use watershed_sourcemaps::{Bundle, Entry, Index, InvalidMap, MAPS_MAX};
+use watershed_supervision::boxed;
 
 use crate::Service;
 use crate::failure::Failures;
@@ -101,6 +102,7 @@ impl Upload<'_> {
 
 impl Service {
     /// Checks and stores maps.
+    #[boxed]
     pub async fn upload_source_maps(
         &self,
         caller: &Caller,
@@ -123,6 +125,7 @@ impl Service {
     }
 
     /// The same for the maps in a bundle of Sentry's tools, which has this checksum.
+    #[boxed]
     pub async fn upload_bundle(
         &self,
         caller: &Caller,
@@ -145,6 +148,7 @@ impl Service {
     }
 
     /// Whether the maps of a bundle are stored.
+    #[boxed]
     pub async fn has_bundle(&self, caller: &Caller, checksum: &str) -> Result<bool, Refusal> {
         let tenant = caller.tenant_for(Access::Edit)?;
         Ok(self
@@ -155,6 +159,7 @@ impl Service {
     }
 
     /// All maps of the caller's tenant.
+    #[boxed]
     pub async fn list_source_maps(
         &self,
         caller: &Caller,
@@ -176,6 +181,7 @@ impl Service {
     }
 
     /// Deletes maps. Stack traces that were stored with them stay as they are.
+    #[boxed]
     pub async fn delete_source_maps(
         &self,
         caller: &Caller,

@@ -11,6 +11,7 @@ use watershed_memory::request;
 use watershed_query::{
     Description, Encoder, Engine, Param, QueryError, SqlQuery, batch_bytes, postgres,
 };
+use watershed_supervision::boxed;
 
 use crate::Service;
 use crate::failure::Failures;
@@ -88,6 +89,7 @@ impl Service {
     }
 
     /// Checks and plans a statement without running it.
+    #[boxed]
     pub async fn prepare(&self, caller: &Caller, sql: String) -> Result<Prepared, Refusal> {
         let tenant = self.reader(caller).await?;
         let described = self.engine.describe(&tenant, &sql).await;
@@ -96,12 +98,14 @@ impl Service {
     }
 
     /// Runs a statement.
+    #[boxed]
     pub async fn execute(&self, caller: &Caller, statement: Statement) -> Result<Rows, Refusal> {
         let (engine, query) = self.bind(caller, statement).await?;
         Rows::of(engine.rows(query).await, caller)
     }
 
     /// Runs a statement, and encodes its result on the query threads.
+    #[boxed]
     pub async fn execute_encoded(
         &self,
         caller: &Caller,

@@ -9,6 +9,7 @@ use watershed_access::{Caller, Refusal};
 use watershed_memory::MemoryBudget;
 use watershed_schema::{TenantId, proto};
 use watershed_streams::{Events, LiveRequest, LiveUpdate, Message, Session, StreamError, Streams};
+use watershed_supervision::boxed;
 
 use crate::Service;
 use crate::failure::Failures;
@@ -31,6 +32,7 @@ pub struct LiveQuery {
 
 impl Service {
     /// The streams that a caller may open.
+    #[boxed]
     pub async fn subscriptions(&self, caller: &Caller) -> Result<Subscriptions, Refusal> {
         Ok(Subscriptions {
             tenant: self.reader(caller).await?,
@@ -56,6 +58,7 @@ impl Subscriptions {
     }
 
     /// Starts a live query.
+    #[boxed]
     pub async fn live(&self, request: LiveRequest) -> Result<LiveQuery, Refusal> {
         let opened = Box::pin(self.streams().live(self.tenant.clone(), request)).await;
         let mut live = opened.map_err(|error| self.refusal(error))?;

@@ -4,18 +4,21 @@
 
 use watershed_access::{Access, Caller, Refusal};
 use watershed_lake::{EventTable, LakeError, Pinned};
+use watershed_supervision::boxed;
 
 use crate::Service;
 use crate::failure::Failures;
 
 impl Service {
     /// The names of the caller's tables.
+    #[boxed]
     pub async fn table_names(&self, caller: &Caller) -> Result<Vec<String>, Refusal> {
         let tables = self.visible_tables(caller).await?;
         Ok(tables.iter().map(|table| table.name().to_owned()).collect())
     }
 
     /// The current state of a table. One of another tenant does not exist for the caller.
+    #[boxed]
     pub async fn table(&self, caller: &Caller, name: &str) -> Result<Pinned, Refusal> {
         let tables = self.visible_tables(caller).await?;
         let Some(table) = tables.iter().find(|table| table.name() == name) else {

@@ -9,6 +9,7 @@ use watershed_access::{Caller, Refusal};
 use watershed_reports::services::{self, Report};
 use watershed_reports::whole;
 use watershed_schema::Column;
+use watershed_supervision::boxed;
 use watershed_traces::list::{Listing, Sort};
 use watershed_traces::map::{Map, Sample};
 use watershed_traces::{Scope, tree};
@@ -30,6 +31,7 @@ impl TimeRange {
 
 impl Service {
     /// The figures by service, or by operation if the scope names a service, as JSON.
+    #[boxed]
     pub async fn service_figures(&self, caller: &Caller, scope: Scope) -> Result<Bytes, Refusal> {
         let mut reading = Reading::new(self, caller);
         let bins = reading.table(Some(services::sql(&scope))).await?;
@@ -37,6 +39,7 @@ impl Service {
     }
 
     /// The calls between services, as JSON.
+    #[boxed]
     pub async fn service_map(&self, caller: &Caller, scope: Scope) -> Result<Bytes, Refusal> {
         self.service_map_as(caller, scope, |map| json(&map)).await
     }
@@ -55,6 +58,7 @@ impl Service {
     }
 
     /// The newest or slowest traces, as JSON. If `is_whole`, different events may meet the terms of the search.
+    #[boxed]
     pub async fn trace_list(
         &self,
         caller: &Caller,
@@ -80,6 +84,7 @@ impl Service {
     }
 
     /// A trace as a tree in JSON. Each row has these columns of its event.
+    #[boxed]
     pub async fn trace_tree(
         &self,
         caller: &Caller,

@@ -17,6 +17,7 @@ use watershed_actors::now_us;
 use watershed_query::{QueryError, UsageSource};
 use watershed_schema::TenantId;
 use watershed_schema::proto::{LargestResponse, UsageRequest, UsageResponse, UsageRow};
+use watershed_supervision::boxed;
 use watershed_usage::{Counts, Day, Tally};
 
 use crate::Service;
@@ -34,6 +35,7 @@ const FIELDS: [&str; 4] = ["tenant", "day", "type", "service"];
 
 impl Service {
     /// The events and bytes of the caller's tenant, or of all.
+    #[boxed]
     pub async fn usage(
         &self,
         caller: &Caller,
@@ -86,6 +88,7 @@ impl Service {
     }
 
     /// The largest attributes, log patterns and metrics of the caller's tenant in the last 24 hours.
+    #[boxed]
     pub async fn largest(&self, caller: &Caller) -> Result<LargestResponse, Refusal> {
         self.allow_many_queries();
         self.report(

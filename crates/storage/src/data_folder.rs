@@ -9,6 +9,7 @@ use std::time::Duration;
 use watershed_actors::{DiskSpace, Node, Storage, StorageSettings, TableLog};
 use watershed_hot::{HotError, available_bytes, inode};
 use watershed_lake::Lake;
+use watershed_supervision::boxed;
 
 use crate::error::{StorageError, at};
 use crate::lake_folder::LakeFolder;
@@ -95,6 +96,7 @@ impl DataFolder {
     }
 
     /// Supervises both folders; returns when the data folder is gone and the node must stop.
+    #[boxed]
     pub async fn watch(&self, node: &Node, lake: Option<&Lake>) -> anyhow::Error {
         let lake_folder = async {
             let Some(lake) = lake else {

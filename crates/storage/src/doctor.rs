@@ -19,6 +19,7 @@ use watershed_lake::integrity::{
 use watershed_lake::storage::{Files, S3};
 use watershed_lake::{Pinned, rest};
 use watershed_schema::{Seq, ShardId};
+use watershed_supervision::boxed;
 
 use crate::cluster_catalog::ClusterPointers;
 use crate::error::StorageError;
@@ -53,6 +54,7 @@ pub struct Finding {
 }
 
 /// Checks the configured data folder and lake, also while a node uses them.
+#[boxed]
 pub async fn check_storage(config: &Settings) -> Vec<Finding> {
     let mut doctor = Doctor {
         config,

@@ -8,12 +8,14 @@ use iceberg::MetadataLocation;
 use watershed_lake::integrity::peek_file;
 use watershed_lake::storage::Files;
 use watershed_lake::{Lake, Pinned, rest};
+use watershed_supervision::boxed;
 
 use crate::bucket::{metadata_folder, newest, version};
 use crate::settings::{Catalog, Settings};
 
 /// Closes the configured REST catalog's tables to all nodes, and writes their metadata to
 /// `warehouse`, where the cluster's catalog finds it. Returns the new files. It can be repeated.
+#[boxed]
 pub async fn move_catalog(config: &Settings, warehouse: &str) -> anyhow::Result<Vec<String>> {
     let Catalog::Rest(settings) = &config.lake.catalog else {
         bail!("lake.catalog is not rest: the tables of a SQLite catalog need no command");

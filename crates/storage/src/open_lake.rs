@@ -5,6 +5,7 @@ use std::sync::Arc;
 use watershed_actors::DiskSpace;
 use watershed_lake::storage::{DiskCache, Files};
 use watershed_lake::{Lake, rest, updates_by};
+use watershed_supervision::boxed;
 
 use crate::cluster_catalog::ClusterPointers;
 use crate::data_folder::{DataFolder, REMOTE_CHECK_TIMEOUT};
@@ -14,6 +15,7 @@ use crate::settings::Catalog;
 use crate::settings::Settings;
 
 /// Opens the lake for a node, and starts to create or upgrade its tables.
+#[boxed]
 pub async fn open_lake(
     config: &Settings,
     folder: &DataFolder,
@@ -28,6 +30,7 @@ pub async fn open_lake(
 }
 
 /// Starts to create or upgrade the tables of the cluster's catalog, which needs a running node.
+#[boxed]
 pub async fn prepare_in_cluster(config: &Settings, lake: Option<&Lake>) -> anyhow::Result<()> {
     match (&config.lake.catalog, lake) {
         (Catalog::Cluster(_), Some(lake)) => lake_start::prepare(lake).await,
@@ -36,6 +39,7 @@ pub async fn prepare_in_cluster(config: &Settings, lake: Option<&Lake>) -> anyho
 }
 
 /// Opens the lake without changing its tables. Fails if it is known to have another owner.
+#[boxed]
 pub async fn connect_lake(config: &Settings, folder: &DataFolder) -> anyhow::Result<Option<Lake>> {
     let cache = config.data_dir.join(DiskSpace::CACHE_FOLDER);
     let disk = |folder, bytes_max: usize| DiskCache {

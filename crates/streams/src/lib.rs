@@ -32,6 +32,7 @@ use watershed_memory::{MemoryBudget, Purpose, Reservation};
 use watershed_query::{Condition, Engine};
 use watershed_schema::proto::subscribe_request::Start;
 use watershed_schema::{Seq, ShardId, TenantId, proto};
+use watershed_supervision::boxed;
 use xxhash_rust::xxh3::xxh3_64;
 
 use history::LakeReader;
@@ -155,6 +156,7 @@ impl Streams {
     ///
     /// # Errors
     /// When the request is invalid, a limit is reached, or a shard is unavailable.
+    #[boxed]
     pub async fn open(
         &self,
         tenant: TenantId,

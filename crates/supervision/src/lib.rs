@@ -17,6 +17,9 @@ use futures::FutureExt as _;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
+/// Makes an `async fn` return a boxed future. Its code is then compiled in its own crate and at that
+/// crate's level of optimisation, and not again in each crate that awaits it.
+pub use async_recursion::async_recursion as boxed;
 pub use fail_points::{hold, inject};
 
 /// The pause before a restart doubles from the first to the second.

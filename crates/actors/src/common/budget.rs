@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 use watershed_memory::Reservation;
+use watershed_supervision::boxed;
 
 const RETRY_MIN: Duration = Duration::from_millis(50);
 const RETRY_MAX: Duration = Duration::from_secs(5);
@@ -74,6 +75,7 @@ impl Budget {
     ///
     /// # Errors
     /// [`Busy`] when the bytes still do not fit.
+    #[boxed]
     pub async fn admit_within(
         &self,
         bytes: usize,

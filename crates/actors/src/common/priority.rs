@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
+use watershed_supervision::boxed;
 
 /// A larger request body is a bulk transfer.
 pub const ORDINARY_BYTES_MAX: usize = 1 << 20;
@@ -85,6 +86,7 @@ impl Priority {
     }
 
     /// Waits until the next piece of a bulk transfer may proceed.
+    #[boxed]
     pub async fn next_piece(&self) {
         if let Some(at) = self.schedule(Instant::now()) {
             sleep_until(at).await;

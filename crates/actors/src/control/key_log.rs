@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use watershed_cluster::{ControlView, GroupError, Keys};
 use watershed_schema::proto::KeyChange;
 use watershed_schema::proto::control_command::Command;
+use watershed_supervision::boxed;
 
 use crate::control::ControlHandle;
 
@@ -28,6 +29,7 @@ impl KeyLog {
     ///
     /// # Errors
     /// [`GroupError`] when the control group has no leader with a quorum.
+    #[boxed]
     pub async fn read(&self) -> Result<Keys, GroupError> {
         Ok(self.0.fresh().await?.keys.clone())
     }
@@ -37,6 +39,7 @@ impl KeyLog {
     ///
     /// # Errors
     /// [`GroupError`]; the change may still be committed.
+    #[boxed]
     pub async fn change(&self, change: KeyChange) -> Result<Keys, GroupError> {
         let change = &change;
         let attempt = |_leader, _left| async move {

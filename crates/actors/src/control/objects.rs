@@ -14,6 +14,7 @@ use watershed_schema::TenantId;
 use watershed_schema::limits::{OBJECT_NAME_BYTES_MAX, OBJECT_VALUE_BYTES_MAX};
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{Object, ObjectChange};
+use watershed_supervision::boxed;
 
 use crate::control::ControlHandle;
 use crate::now_us;
@@ -125,7 +126,8 @@ impl ObjectLog {
     ///
     /// # Errors
     /// [`ObjectError`].
-    pub async fn get(&self, key: ObjectKey<'_>) -> Result<Object, ObjectError> {
+    #[boxed]
+    pub async fn get<'a>(&'a self, key: ObjectKey<'a>) -> Result<Object, ObjectError> {
         let view = self.view().await?;
         let object = view.objects.get(key.tenant, key.kind, key.name);
         object.cloned().ok_or_else(|| key.not_found())
@@ -135,6 +137,7 @@ impl ObjectLog {
     ///
     /// # Errors
     /// [`ObjectError`].
+    #[boxed]
     pub async fn list(&self, tenant: &TenantId, kind: &str) -> Result<Vec<Object>, ObjectError> {
         let view = self.view().await?;
         Ok(view.objects.list(tenant, kind).cloned().collect())
@@ -144,9 +147,10 @@ impl ObjectLog {
     ///
     /// # Errors
     /// [`ObjectError`].
-    pub async fn put(
-        &self,
-        key: ObjectKey<'_>,
+    #[boxed]
+    pub async fn put<'a>(
+        &'a self,
+        key: ObjectKey<'a>,
         expected_version: u64,
         value: Bytes,
     ) -> Result<u64, ObjectError> {
@@ -159,6 +163,7 @@ impl ObjectLog {
 
     /// Waits briefly until all nodes use the changes that were acknowledged, also where they read
     /// their own replica without a confirmation.
+    #[boxed]
     pub async fn await_all_nodes(&self) {
         Box::pin(self.control.refresh_all()).await;
     }
@@ -167,9 +172,10 @@ impl ObjectLog {
     ///
     /// # Errors
     /// [`ObjectError`].
-    pub async fn delete(
-        &self,
-        key: ObjectKey<'_>,
+    #[boxed]
+    pub async fn delete<'a>(
+        &'a self,
+        key: ObjectKey<'a>,
         expected_version: u64,
     ) -> Result<(), ObjectError> {
         self.change(key, expected_version, None).await.map(drop)

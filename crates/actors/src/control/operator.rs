@@ -17,6 +17,7 @@ use watershed_schema::proto::{
     SetNodeState,
 };
 use watershed_schema::{GroupId, NodeId, TenantId};
+use watershed_supervision::boxed;
 
 use crate::control::ControlHandle;
 use crate::control::health::{GroupHealth, Health, group_names};
@@ -73,6 +74,7 @@ impl Operator {
     }
 
     /// Asks all nodes; those that do not answer are missing.
+    #[boxed]
     pub async fn reports(&self) -> Reports {
         let route = self.control.route();
         let report_of = async |node: NodeId| {
@@ -99,6 +101,7 @@ impl Operator {
     }
 
     /// The nodes, replicas and problems of the cluster.
+    #[boxed]
     pub async fn describe(&self) -> DescribeClusterResponse {
         let Reports { replicas, rates } = self.reports().await;
         let (health, mut nodes) = (self.health(), self.nodes());
@@ -170,6 +173,7 @@ impl Operator {
     }
 
     /// Returns when the control log records that this node was removed.
+    #[boxed]
     pub async fn removed(&self) {
         let me = self.control.route().me;
         let removed = self.control.wait_for(|view| {
@@ -210,6 +214,7 @@ impl Operator {
     }
 
     /// Hands over all groups that this node leads, so that its exit causes no election.
+    #[boxed]
     pub async fn resign(&self) {
         self.control.route().local.begin_stop();
         let hand_over = async |route: &Route| {
@@ -232,6 +237,7 @@ impl Operator {
     ///
     /// # Errors
     /// [`OperatorError`].
+    #[boxed]
     pub async fn set_state(&self, node: NodeId, state: NodeState) -> Result<(), OperatorError> {
         self.check_state(node, state)?;
         let command = Command::SetNodeState(SetNodeState {
@@ -303,6 +309,7 @@ impl Operator {
     ///
     /// # Errors
     /// [`OperatorError`].
+    #[boxed]
     pub async fn transfer(&self, group: GroupId, to: NodeId) -> Result<(), OperatorError> {
         let route = self.route(group).ok_or(NO_LEADER)?;
         match route.leader().ok_or(NO_LEADER)? {

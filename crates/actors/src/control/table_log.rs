@@ -7,6 +7,7 @@ use tokio::time::timeout;
 use watershed_cluster::{ControlView, GroupError, Refusal, TABLES_REVISION, minimum_for};
 use watershed_schema::proto::SwapTable;
 use watershed_schema::proto::control_command::Command;
+use watershed_supervision::boxed;
 
 use crate::control::ControlHandle;
 
@@ -61,11 +62,13 @@ impl TablePointers {
     ///
     /// # Errors
     /// Without a quorum.
+    #[boxed]
     pub async fn get(&self, folder: &str) -> Result<Option<String>, TableLogError> {
         Ok(self.0.fresh().await?.tables.get(folder).cloned())
     }
 
     /// Like [`Self::get`], but this node's copy if there is no quorum.
+    #[boxed]
     pub async fn get_or_local(&self, folder: &str) -> Option<String> {
         if self.0.me_and_leader().1.is_some()
             && let Ok(location) = self.get(folder).await
@@ -79,6 +82,7 @@ impl TablePointers {
     ///
     /// # Errors
     /// [`TableLogError`].
+    #[boxed]
     pub async fn swap(&self, swap: SwapTable) -> Result<bool, TableLogError> {
         self.require_revision().await?;
         let command = Command::SwapTable(swap);

@@ -5,6 +5,7 @@ use watershed_schema::proto::{
     DeadLetter, MaintenanceJob, PeerDeleteFilter, Purged, Replayed, UpkeepStep,
 };
 use watershed_schema::{Row, Seq, ShardId, TenantId};
+use watershed_supervision::boxed;
 
 use super::Node;
 use crate::archiver::{ArchiveError, ArchiverHandle, MaintenanceError};
@@ -17,6 +18,7 @@ impl Node {
     }
 
     /// Archives everything that is committed now and waits for the snapshot. `false`: it could not, now.
+    #[boxed]
     pub async fn flush(&self) -> bool {
         match &self.inner.archiver {
             Some(archiver) => archiver.flush().await,
@@ -28,6 +30,7 @@ impl Node {
     ///
     /// # Errors
     /// When a shard does not answer.
+    #[boxed]
     pub async fn dead_letters(&self) -> Result<Vec<DeadLetter>, ArchiveError> {
         let Some(archiver) = &self.inner.archiver else {
             return Ok(Vec::new());
@@ -39,6 +42,7 @@ impl Node {
     ///
     /// # Errors
     /// When a shard does not respond or the file cannot be read.
+    #[boxed]
     pub async fn dead_letter(
         &self,
         name: &str,
@@ -53,6 +57,7 @@ impl Node {
     ///
     /// # Errors
     /// When the dead letters cannot be read.
+    #[boxed]
     pub async fn dead_letter_ranges(
         &self,
         tenant: &TenantId,
@@ -70,6 +75,7 @@ impl Node {
     ///
     /// # Errors
     /// When the dead letters cannot be read.
+    #[boxed]
     pub async fn find_in_dead_letters(
         &self,
         tenant: &TenantId,
@@ -94,6 +100,7 @@ impl Node {
     ///
     /// # Errors
     /// When none could be tried. The failure of a single one is in its result.
+    #[boxed]
     pub async fn replay_dead_letters(
         &self,
         names: Vec<String>,
@@ -105,6 +112,7 @@ impl Node {
     ///
     /// # Errors
     /// When none could be tried. The failure of a single one is in its result.
+    #[boxed]
     pub async fn purge_dead_letters(
         &self,
         names: Vec<String>,
@@ -116,6 +124,7 @@ impl Node {
     ///
     /// # Errors
     /// When there is no lake or no committer, or the committer fails.
+    #[boxed]
     pub async fn maintain(&self, dry_run: bool) -> Result<Vec<UpkeepStep>, MaintenanceError> {
         self.archiver()?.maintain(dry_run).await
     }
@@ -126,6 +135,7 @@ impl Node {
     /// # Errors
     /// When there is no lake or no committer, or committed events cannot be archived. Nothing is deleted
     /// then.
+    #[boxed]
     pub async fn delete(
         &self,
         filter: PeerDeleteFilter,
@@ -143,6 +153,7 @@ impl Node {
     ///
     /// # Errors
     /// When there is no lake or no committer.
+    #[boxed]
     pub async fn cancel_deletion(
         &self,
         tenant: &TenantId,

@@ -8,6 +8,7 @@ use prost::Message as _;
 use watershed_cluster::{METERS_REVISION, POLICIES_REVISION};
 use watershed_schema::NodeId;
 use watershed_schema::proto::PeerUsage;
+use watershed_supervision::boxed;
 use watershed_usage::{Day, Meter, MeterId, Readings, Tally};
 
 use super::Node;
@@ -41,6 +42,7 @@ impl Node {
     }
 
     /// Merges [`Meter::read`] of all nodes. Also returns the number of those that did not answer.
+    #[boxed]
     pub async fn read_meters(
         &self,
         days: &RangeInclusive<Day>,

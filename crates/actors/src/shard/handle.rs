@@ -28,6 +28,7 @@ use watershed_schema::proto::{
     BatchHeader, DeadLetter, PeerAnswer, PeerPage, PeerPositions, PeerTail,
 };
 use watershed_schema::{EntryKind, NodeId, Positions, Seq, ShardId, proto};
+use watershed_supervision::boxed;
 
 use self::append::KnownFences;
 use self::coverage::LakeChange;
@@ -123,6 +124,7 @@ impl ShardHandle {
     ///
     /// # Errors
     /// [`ReadError::NoLeader`] when leadership cannot be confirmed.
+    #[boxed]
     pub async fn read_index(&self) -> Result<Positions, ReadError> {
         self.of_leader(|leader, left| self.read_index_at(leader, left))
             .await
@@ -156,6 +158,7 @@ impl ShardHandle {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn read(&self, request: ScanRequest) -> Result<Page, ReadError> {
         if let Some(replica) = self.here()
             && let Some(page) = replica
@@ -176,6 +179,7 @@ impl ShardHandle {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn heads(&self, request: ScanRequest) -> Result<Vec<(Seq, BatchHeader)>, ReadError> {
         if let Some(replica) = self.here()
             && let Some(heads) = replica
@@ -280,6 +284,7 @@ impl ShardHandle {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn recent_ids(&self, end: Seq) -> Result<proto::RecentIds, ReadError> {
         if let Some(replica) = self.here()
             && replica.erased() >= self.erasure().await?

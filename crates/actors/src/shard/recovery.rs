@@ -20,6 +20,7 @@ use watershed_schema::proto::{
     AssignShard, ControlCommand, NodeState, SetNodeState, ShardSnapshot, SwapTable,
 };
 use watershed_schema::{EntryKind, NodeId, Seq, ShardId};
+use watershed_supervision::boxed;
 
 pub use shard::ShardPlan;
 
@@ -160,6 +161,7 @@ impl Plan {
     ///
     /// # Errors
     /// When a file cannot be written.
+    #[boxed]
     pub async fn execute(&self) -> io::Result<()> {
         let me = self.target.node;
         let set_state = |node: NodeId, state: NodeState| {

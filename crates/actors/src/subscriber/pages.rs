@@ -18,6 +18,7 @@ use tokio_util::task::AbortOnDropHandle;
 use watershed_hot::ScanRequest;
 use watershed_memory::{MemoryBudget, Purpose, Reservation};
 use watershed_schema::{EventBatch, Seq, ShardId, TenantId};
+use watershed_supervision::boxed;
 use watershed_supervision::essential;
 
 use crate::shard::ShardHandle;
@@ -86,6 +87,7 @@ impl Pages {
 
     /// Lets one subscriber with a backlog continue per round of the scheduler, so that other
     /// requests wait for one of them rather than for all.
+    #[boxed]
     pub async fn take_turn(&self) {
         let inner = Arc::clone(&self.0);
         let turn = tokio::spawn(async move {

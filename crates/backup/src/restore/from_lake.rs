@@ -9,6 +9,7 @@ use watershed_lake::{Lake, Pinned};
 use watershed_schema::proto::DeadLetter;
 use watershed_schema::{Seq, ShardId};
 use watershed_storage::{Settings, connect_lake};
+use watershed_supervision::boxed;
 
 use crate::control_copy::ControlCopy;
 use crate::founder::{Founder, NODE};
@@ -36,6 +37,7 @@ pub struct RestoredFromLake {
 /// # Errors
 /// When the lake has no intact copy of the control state, or the data folder is not empty. The data
 /// folder is then left as it was.
+#[boxed]
 pub async fn restore_from_lake(mut config: Settings) -> anyhow::Result<RestoredFromLake> {
     config.adopt_lake = true;
     let mut founder = Founder::begin(&config)?;

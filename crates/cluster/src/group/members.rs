@@ -14,6 +14,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::{ChangeMembers, EmptyNode};
 use watershed_schema::{NodeId, Term};
+use watershed_supervision::boxed;
 
 use super::liveness::{self, RESPONSE_AGE_MAX};
 use super::types::Types;
@@ -34,6 +35,7 @@ impl Group {
     ///
     /// # Errors
     /// [`GroupError::NotLeader`], [`GroupError::MembershipBusy`], [`GroupError::Unknown`], [`GroupError::Stopped`].
+    #[boxed]
     pub async fn add_learner(&self, node: NodeId) -> Result<(), GroupError> {
         let status = self.status();
         if status.voters.contains(&node) || status.learners.contains(&node) {
@@ -55,6 +57,7 @@ impl Group {
     /// [`GroupError::Lagging`] for one that is behind.
     /// The first of a change's two entries may be committed: [`GroupError::NotLeader`], [`GroupError::MembershipBusy`].
     /// Unknown outcome: [`GroupError::Unknown`], [`GroupError::Stopped`].
+    #[boxed]
     pub async fn change_voters(&self, voters: BTreeSet<NodeId>) -> Result<(), GroupError> {
         let status = self.status();
         self.must_lead()?;
@@ -111,6 +114,7 @@ impl Group {
     ///
     /// # Errors
     /// As [`Group::change_voters`]; [`GroupError::OneAtATime`] for the last voter.
+    #[boxed]
     pub async fn remove(&self, node: NodeId) -> Result<(), GroupError> {
         let status = self.status();
         self.must_lead()?;
@@ -197,6 +201,7 @@ impl Group {
     /// # Errors
     /// Nothing was changed: [`GroupError::NotLeader`], [`GroupError::NotMember`] for a node that does not vote,
     /// [`GroupError::Lagging`], [`GroupError::Unresponsive`]. [`GroupError::NoLeader`] if it did not take over in time.
+    #[boxed]
     pub async fn transfer_leader(&self, to: NodeId) -> Result<(), GroupError> {
         let status = self.status();
         self.must_lead()?;

@@ -6,6 +6,7 @@ use std::io;
 use bytes::Bytes;
 use openraft::{EmptyNode, EntryPayload};
 use watershed_schema::{EntryKind, LogRecord, Lsn, NodeId, Term};
+use watershed_supervision::boxed;
 
 use super::catch_up::CATCHING_UP;
 use super::log::{VOTE, durable, put};
@@ -85,6 +86,7 @@ impl LogEnd {
 ///
 /// # Errors
 /// When the store cannot be written.
+#[boxed]
 pub async fn force_sole_voter(
     store: &dyn ReplicaStore,
     end: &LogEnd,

@@ -12,6 +12,7 @@ use openraft::raft::{
 use openraft::type_config::alias::SnapshotMetaOf;
 use tokio::time::Instant;
 use watershed_schema::{GroupId, NodeId, Term};
+use watershed_supervision::boxed;
 
 use super::network::{WINDOW_BYTES, window_share};
 use super::types::{Types, Vote, leader_of};
@@ -33,6 +34,7 @@ impl Group {
     /// # Errors
     /// [`GroupError::BadMessage`] when the body is not understood or came too late, [`GroupError::Busy`],
     /// [`GroupError::Stopped`].
+    #[boxed]
     pub async fn receive(&self, kind: RaftCall, body: Bytes) -> Result<Bytes, GroupError> {
         let _waiting = (!kind.is_urgent())
             .then(|| self.receiving.try_acquire_many(window_share(&body)))

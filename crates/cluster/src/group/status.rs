@@ -8,6 +8,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use openraft::metrics::{RaftMetrics, RaftServerMetrics};
 use openraft::type_config::alias::{LogIdOf, WatchReceiverOf};
 use watershed_schema::{Lsn, NodeId, Term};
+use watershed_supervision::boxed;
 
 use super::Group;
 use super::liveness::{self, CONTACT_AGE_MAX, STALL};
@@ -97,6 +98,7 @@ impl LeaderWatch {
 
     /// Waits until the leader or the term differs from the last call, or from when the watch was created.
     /// None when the replica has stopped. Changes in between may be skipped.
+    #[boxed]
     pub async fn changed(&mut self) -> Option<Leadership> {
         loop {
             let now = self.current();
@@ -178,6 +180,7 @@ impl Group {
     }
 
     /// Returns when this replica is out of contact with its group.
+    #[boxed]
     pub async fn out_of_contact(&self) {
         loop {
             let left = CONTACT_AGE_MAX.saturating_sub(self.silence());

@@ -13,6 +13,7 @@ use parquet::errors::ParquetError;
 use parquet::file::metadata::{ColumnChunkMetaData, PageIndexPolicy, ParquetMetaDataReader};
 use parquet::file::reader::{ChunkReader, Length};
 use parquet::file::serialized_reader::SerializedPageReader;
+use watershed_supervision::boxed;
 
 use crate::storage::ObjectLocation;
 
@@ -48,6 +49,7 @@ impl CheckedFile {
     ///
     /// # Errors
     /// When the storage fails.
+    #[boxed]
     pub async fn open(
         place: ObjectLocation,
         bytes: u64,
@@ -82,6 +84,7 @@ impl CheckedFile {
     ///
     /// # Errors
     /// When the storage fails.
+    #[boxed]
     pub async fn next_part(&mut self) -> object_store::Result<Bytes> {
         let start = self.rest.start;
         let mut end = self.rest.end.min(start + PART_BYTES);

@@ -3,6 +3,7 @@
 use std::time::SystemTime;
 
 use bytes::Bytes;
+use watershed_supervision::boxed;
 
 use crate::integrity::{local_path, peek};
 use crate::{Lake, LakeError, Pinned};
@@ -14,6 +15,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn pin_existing(&self) -> Result<Option<Pinned>, LakeError> {
         peek(self.shared.catalog.clone(), &self.shared.files).await
     }
@@ -30,6 +32,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When the storage fails or the file is too large.
+    #[boxed]
     pub async fn read_control(&self) -> Result<Option<(Bytes, SystemTime)>, LakeError> {
         self.read_side_file(NAME).await
     }
@@ -38,6 +41,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When the storage fails.
+    #[boxed]
     pub async fn write_control(&self, content: Bytes) -> Result<(), LakeError> {
         let path = self.control_path();
         // The partial file of a killed node would keep an old state.

@@ -13,6 +13,7 @@ use iceberg::spec::{
 use iceberg::transaction::{ApplyTransactionAction as _, Transaction};
 use iceberg::{Error, ErrorKind, TableRequirement, TableUpdate};
 use watershed_schema::TenantId;
+use watershed_supervision::boxed;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Columns, NAME_MAPPING, inside_data};
@@ -45,6 +46,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn import(
         &self,
         tenant: Option<TenantId>,
@@ -89,6 +91,7 @@ impl Import {
     ///
     /// # Errors
     /// When the manifest is unreadable, or the catalog or the storage fails.
+    #[boxed]
     pub async fn add(&mut self, manifest: &[u8]) -> Result<Vec<String>, LakeError> {
         if self.pending.values().map(Vec::len).sum::<usize>() >= COMMIT_FILES_MAX {
             self.commit().await?;
@@ -124,6 +127,7 @@ impl Import {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn finish(mut self) -> Result<(), LakeError> {
         self.commit().await?;
         self.table.partition_by(self.by).await?;

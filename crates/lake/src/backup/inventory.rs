@@ -4,6 +4,7 @@ use std::time::SystemTime;
 
 use iceberg::spec::{ManifestContentType, Operation};
 use watershed_schema::proto::DeadLetter;
+use watershed_supervision::boxed;
 
 use crate::format::side_files::DEAD_LETTER_ENDING;
 use crate::integrity::watermark_at;
@@ -15,6 +16,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn row_count(&self) -> Result<u64, LakeError> {
         let mut rows = 0;
         for table in self.pin_all().await? {
@@ -44,6 +46,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When the storage fails.
+    #[boxed]
     pub async fn dead_letter_files(&self) -> Result<Vec<String>, LakeError> {
         let path = self.dead_letter_path(&DeadLetter::default());
         let (folder, ending) = path.rsplit_once('/').unwrap_or((&path, ""));

@@ -10,6 +10,7 @@ use hashlink::LinkedHashMap;
 use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
 use watershed_schema::TenantId;
+use watershed_supervision::boxed;
 
 use super::{ENTRY_BYTES, counted, folder};
 
@@ -110,6 +111,7 @@ impl States {
     }
 
     /// Waits until no other query computes this state. They wait in turn while the result lives.
+    #[boxed]
     pub async fn claim(&self, key: u128) -> OwnedMutexGuard<()> {
         let turn = {
             let claims = &mut self.kept.lock().claims;

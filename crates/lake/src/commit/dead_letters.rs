@@ -16,6 +16,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 use watershed_schema::proto::DeadLetter;
 use watershed_schema::{Row, Seq};
+use watershed_supervision::boxed;
 
 use crate::format::side_files::{DEAD_LETTER_ENDING, dead_letter_path};
 use crate::{Lake, LakeError, Rows};
@@ -49,10 +50,11 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
-    pub async fn put_dead_letter(
-        &self,
+    #[boxed]
+    pub async fn put_dead_letter<'a>(
+        &'a self,
         rows: &Rows,
-        why: GivenUp<'_>,
+        why: GivenUp<'a>,
     ) -> Result<DeadLetter, LakeError> {
         let rows = &without(rows, |_, _| false);
         let name = format!("{}-{}-{}", rows.shard, rows.from_seq, rows.to_seq);
@@ -84,6 +86,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the dead letter is damaged, or the catalog or the storage fails.
+    #[boxed]
     pub async fn dead_letter(&self, dead_letter: &DeadLetter) -> Result<Rows, LakeError> {
         Ok(self.read_dead_letter(dead_letter).await?.1)
     }
@@ -92,6 +95,7 @@ impl Lake {
     ///
     /// # Errors
     /// As [`Self::dead_letter`].
+    #[boxed]
     pub async fn describe_dead_letter(&self, file: &str) -> Result<DeadLetter, LakeError> {
         let named = DeadLetter {
             name: file.to_owned(),
@@ -151,6 +155,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn remove_dead_letter(&self, dead_letter: &DeadLetter) -> Result<(), LakeError> {
         let (io, path) = self.dead_letter_file(dead_letter).await?;
         Ok(io.delete(&path).await?)

@@ -3,6 +3,7 @@
 use iceberg::spec::TableMetadata;
 use iceberg::table::Table;
 use watershed_schema::Epoch;
+use watershed_supervision::boxed;
 
 use crate::table::{EPOCH, EventTable, WATERMARK, epoch_of, fence, watermark_of};
 use crate::{Lake, LakeError, Pinned};
@@ -35,6 +36,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails, or a commit came between.
+    #[boxed]
     pub async fn close(&self) -> Result<(), LakeError> {
         for table in self.tables().await? {
             table.hold(CLOSED).await?;

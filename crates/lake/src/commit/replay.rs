@@ -8,6 +8,7 @@ use iceberg::table::Table;
 use uuid::Uuid;
 use watershed_schema::proto::DeadLetter;
 use watershed_schema::{Epoch, Seq};
+use watershed_supervision::boxed;
 
 use crate::commit::applied;
 use crate::table::watermark_of;
@@ -18,6 +19,7 @@ impl Lake {
     ///
     /// # Errors
     /// [`LakeError::NotArchived`] for rows that the hot tier still shows, else as [`Lake::write`] and [`Lake::commit`].
+    #[boxed]
     pub async fn replay(&self, rows: &Rows, epoch: Epoch) -> Result<Committed, LakeError> {
         let commit_id = name_of(u32::from(rows.shard.0), rows.from_seq, rows.to_seq);
         let shared = self.shared.load().await?;
@@ -50,6 +52,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn has_replayed(&self, dead_letter: &DeadLetter) -> Result<bool, LakeError> {
         let commit_id = name_of(
             dead_letter.shard,

@@ -6,6 +6,7 @@ use parquet::DecodeResult;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::push_decoder::ParquetPushDecoderBuilder;
 use watershed_schema::Column;
+use watershed_supervision::boxed;
 
 use crate::{FileFilter, FileToRead, Lake, LakeError, Pinned, schema};
 
@@ -15,6 +16,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or a manifest cannot be read.
+    #[boxed]
     pub async fn may_have_success(&self, tenant: &str, name: &str) -> Result<bool, LakeError> {
         let filter = FileFilter {
             tenant: Some(tenant.to_owned()),

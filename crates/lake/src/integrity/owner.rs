@@ -7,6 +7,7 @@
 
 use object_store::ObjectStoreExt as _;
 use serde::{Deserialize, Serialize};
+use watershed_supervision::boxed;
 
 use crate::format::s3_tables::is_in_s3_tables;
 use crate::format::side_files::owner_path;
@@ -120,6 +121,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When the storage fails or the file is damaged.
+    #[boxed]
     pub async fn lake_owner(&self) -> Result<Option<Owner>, LakeError> {
         Ok(self.owner_and_next_path().await?.0)
     }
@@ -153,6 +155,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When the storage fails.
+    #[boxed]
     pub async fn claim(&self, owner: &Owner) -> Result<(), LakeError> {
         let (mut owner, mut path) = (owner.clone(), owner_path(self.table.metadata()));
         if is_in_s3_tables(&path) {
@@ -172,6 +175,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn owner(&self) -> Result<Option<Owner>, LakeError> {
         match super::peek(self.shared.catalog.clone(), &self.shared.files).await? {
             Some(shared) => shared.lake_owner().await,
@@ -183,6 +187,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn take_over(&self, owner: &Owner) -> Result<(), LakeError> {
         self.pin().await?.claim(owner).await?;
         for table in self.tables().await? {

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use iceberg::spec::MAIN_BRANCH;
 use watershed_schema::TenantId;
+use watershed_supervision::boxed;
 
 use crate::catalog::refs::refs;
 use crate::format::s3_tables::{S3_TABLES_WARNING, is_in_s3_tables};
@@ -19,6 +20,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn problems(&self, age_max: Duration) -> Result<Vec<String>, LakeError> {
         let mut problems = Vec::new();
         for table in self.pin_all_recent(age_max).await? {
@@ -38,6 +40,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When the manifest list cannot be read.
+    #[boxed]
     pub async fn problems(&self) -> Result<Vec<String>, LakeError> {
         let metadata = self.table.metadata();
         let checks = [

@@ -9,6 +9,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use iceberg::spec::{ManifestFile, Operation, Snapshot};
 use object_store::ObjectStoreExt as _;
 use watershed_schema::Epoch;
+use watershed_supervision::boxed;
 
 use super::{archived_below, watermark_at};
 use crate::maintenance::compact::files::Written;
@@ -67,7 +68,8 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
-    pub async fn read_back(&self, extent: Extent<'_>) -> Result<ReadBack, LakeError> {
+    #[boxed]
+    pub async fn read_back<'a>(&'a self, extent: Extent<'a>) -> Result<ReadBack, LakeError> {
         if let Extent::Rows { to, ahead, .. } = extent
             && !self.has_local_catalog()
             && let Ok(found) = Self::read_back_of(self.pin_all_recent(ahead).await?, extent).await
@@ -113,6 +115,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails, or a metadata file is lost.
+    #[boxed]
     pub async fn drop_missing_files(&self, epoch: Epoch) -> Result<(), LakeError> {
         for table in self.tables().await? {
             let pinned = table.pin().await?;
@@ -149,7 +152,11 @@ impl Pinned {
     ///
     /// # Errors
     /// When the storage fails.
-    pub async fn missing_files(&self, extent: Extent<'_>) -> Result<BTreeSet<String>, LakeError> {
+    #[boxed]
+    pub async fn missing_files<'a>(
+        &'a self,
+        extent: Extent<'a>,
+    ) -> Result<BTreeSet<String>, LakeError> {
         let Some(snapshot) = self.table.metadata().current_snapshot() else {
             return Ok(BTreeSet::new());
         };

@@ -4,6 +4,7 @@
 
 use serde::Deserialize;
 use watershed_schema::{Epoch, TenantId};
+use watershed_supervision::boxed;
 
 use super::local_path;
 use crate::{Lake, LakeError, Pinned, Rows, Staged, StagedFile};
@@ -20,6 +21,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn holds_staged(&self, shared: &Pinned, staged: &Staged) -> Result<bool, LakeError> {
         if local_path(shared.table.metadata().location()).is_some() {
             for own in self.shared.own_tables(&shared.table)? {
@@ -41,6 +43,7 @@ impl Lake {
     ///
     /// # Errors
     /// As [`Lake::write`].
+    #[boxed]
     pub async fn restage(
         &self,
         rows: &Rows,

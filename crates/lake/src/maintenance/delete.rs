@@ -14,6 +14,7 @@ use std::time::Instant;
 
 use iceberg::spec::{DataFile, Operation};
 use serde::{Deserialize, Serialize};
+use watershed_supervision::boxed;
 
 use crate::maintenance::compact::files::{Written, grade_of};
 use crate::maintenance::compact::live::{self, LiveFile};
@@ -83,6 +84,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn deleted_by(&self, id: &str) -> Result<Deleted, LakeError> {
         let of_table = |pinned: &Pinned| Deleted::marked(&Mark::read(&pinned.table, DELETION, id));
         let tables = self.pin_all().await?;

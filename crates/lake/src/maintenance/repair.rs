@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use backon::BackoffBuilder as _;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use iceberg::spec::{DataFile, ManifestFile, Operation, PartitionSpec};
+use watershed_supervision::boxed;
 
 use super::compact::files::Written;
 use super::compact::manifests::Manifests;
@@ -36,6 +37,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails for a table; the other tables are still repaired.
+    #[boxed]
     pub async fn repair_statistics(&self) -> Result<usize, LakeError> {
         let (mut files, mut failure) = (0, None);
         for table in self.tables().await? {

@@ -1,6 +1,7 @@
 //! The files of one shard by sequence number, for reading its history in order.
 
 use watershed_schema::{Column, Seq, ShardId, TenantId};
+use watershed_supervision::boxed;
 
 use super::columns::{each_batch, numbers_of};
 use super::contents::info;
@@ -40,6 +41,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When manifests cannot be read.
+    #[boxed]
     pub async fn files_of_shard(&self, wanted: &ShardRows) -> Result<Vec<FileOfShard>, LakeError> {
         let matching = |entry: &Entry| {
             wanted

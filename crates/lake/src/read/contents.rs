@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use iceberg::spec::DataContentType;
 use watershed_schema::Column;
+use watershed_supervision::boxed;
 
 use crate::LakeError;
 use crate::manifest_entry::Entry;
@@ -52,6 +53,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When manifests cannot be read.
+    #[boxed]
     pub async fn contents(&self, partition_prefix: &str) -> Result<Vec<FileInfo>, LakeError> {
         let matching = |entry: &Entry| {
             entry

@@ -17,6 +17,7 @@ use parquet::errors::ParquetError;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
+use watershed_supervision::boxed;
 
 use super::Pinned;
 use crate::cache::blocks::{BLOCK_BYTES, Blocks, FileId, SMALL_BYTES};
@@ -61,6 +62,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When the storage fails.
+    #[boxed]
     pub async fn probe(&self, files: &[FileToRead]) -> Result<(), LakeError> {
         let (blocks, requests) = (&self.files.cache().blocks, self.files.requests());
         let uncached = files
@@ -99,6 +101,7 @@ impl Pinned {
     }
 
     /// Waits until [`Pinned::has_missed`] is true.
+    #[boxed]
     pub async fn missed(&self) {
         drop(self.has_missed.subscribe().wait_for(|missed| *missed).await);
     }
@@ -138,6 +141,7 @@ impl FileReader {
     ///
     /// # Errors
     /// As [`FileReader::read`].
+    #[boxed]
     pub async fn read_range(&self, range: Range<u64>) -> Result<Bytes, LakeError> {
         let mut parts = self.read(std::slice::from_ref(&range)).await?;
         Ok(parts.pop().unwrap_or_default())
@@ -147,6 +151,7 @@ impl FileReader {
     ///
     /// # Errors
     /// When the storage fails, or a range is not within the file.
+    #[boxed]
     pub async fn read(&self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, LakeError> {
         let ObjectLocation { store, key, bucket } = &self.place;
         let is_outside = |range: &&Range<u64>| range.start > range.end || range.end > self.size;

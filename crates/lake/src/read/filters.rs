@@ -9,6 +9,7 @@ use parquet::bloom_filter::Sbbf;
 use parquet::file::metadata::ParquetMetaData;
 use tokio::sync::SemaphorePermit;
 use watershed_schema::Column;
+use watershed_supervision::boxed;
 
 use super::{FileFilter, FileToRead, Pinned};
 use crate::cache::LOADED_KIB_MAX;
@@ -27,6 +28,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn prune_disk_cache(&self) -> Result<(), LakeError> {
         let (all, mut paths) = (FileFilter::default(), Vec::new());
         for table in self.pin_all().await? {

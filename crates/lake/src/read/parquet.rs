@@ -9,6 +9,7 @@ use futures::future::BoxFuture;
 use parquet::arrow::async_reader::MetadataFetch;
 use parquet::errors::ParquetError;
 use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
+use watershed_supervision::boxed;
 
 use super::Pinned;
 use crate::cache::{counted, shared};
@@ -20,6 +21,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When the file cannot be read or is no Parquet.
+    #[boxed]
     pub async fn footer(&self, path: &str, size: u64) -> Result<Arc<ParquetMetaData>, LakeError> {
         let mut file = self.open(path, size).await?;
         Ok(Arc::new(
@@ -31,6 +33,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When the file cannot be read or is no Parquet.
+    #[boxed]
     pub async fn scan_footer(
         &self,
         path: &str,

@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use watershed_schema::TenantId;
+use watershed_supervision::boxed;
 
 use crate::storage::health;
 use crate::table::{TENANT, archived_below};
@@ -82,6 +83,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn pin_all_recent(&self, age_max: Duration) -> Result<Vec<Pinned>, LakeError> {
         let (shared, at) = self
             .shared

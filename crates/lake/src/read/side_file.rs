@@ -6,6 +6,7 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use futures::TryStreamExt as _;
 use object_store::{ObjectMeta, ObjectStoreExt as _};
+use watershed_supervision::boxed;
 
 use crate::format::side_files::{is_inside_data, path};
 use crate::storage::{failed, health};
@@ -26,6 +27,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When the storage fails or the file is too large.
+    #[boxed]
     pub async fn read_side_file(
         &self,
         name: &str,
@@ -50,6 +52,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When the storage fails.
+    #[boxed]
     pub async fn side_files(&self, folder: &str) -> Result<BTreeSet<String>, LakeError> {
         let example = self.side_file_path(&format!("{folder}/"));
         let (folder, ending) = example.rsplit_once('/').unwrap_or_default();
@@ -70,6 +73,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When the storage fails.
+    #[boxed]
     pub async fn delete_side_file(&self, name: &str) -> Result<(), LakeError> {
         Ok(self
             .table
@@ -82,6 +86,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When the storage fails.
+    #[boxed]
     pub async fn write_side_file(&self, name: &str, content: Bytes) -> Result<(), LakeError> {
         let file = self.table.file_io().new_output(self.side_file_path(name))?;
         Ok(file.write(content).await?)

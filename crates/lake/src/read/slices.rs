@@ -6,6 +6,7 @@ use parquet::basic::ConvertedType;
 use parquet::file::metadata::{ParquetMetaData, RowGroupMetaData};
 use parquet::file::statistics::Statistics;
 use watershed_schema::Column;
+use watershed_supervision::boxed;
 
 use crate::format::bloom::{self, BLOCK_BYTES, Wanted};
 use crate::{FileFilter, FileToRead, LakeError, Pinned};
@@ -55,6 +56,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When the file cannot be read or is no Parquet.
+    #[boxed]
     pub async fn slices(&self, file: &FileToRead) -> Result<Vec<Slice>, LakeError> {
         let footer = self.scan_footer(&file.path, file.size).await?;
         let starts = footer.row_groups().iter().map(start_of);
@@ -81,6 +83,7 @@ impl Pinned {
     ///
     /// # Errors
     /// When the file cannot be read or is no Parquet.
+    #[boxed]
     pub async fn row_groups(
         &self,
         file: &FileToRead,

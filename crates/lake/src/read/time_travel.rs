@@ -2,6 +2,7 @@
 
 use iceberg::spec::Snapshot;
 use watershed_schema::TenantId;
+use watershed_supervision::boxed;
 
 use crate::read::Pinned;
 use crate::table::erasure;
@@ -57,6 +58,7 @@ impl EventTable {
     ///
     /// # Errors
     /// When the catalog fails, or a watermark is malformed.
+    #[boxed]
     pub async fn snapshots(&self) -> Result<Vec<SnapshotInfo>, LakeError> {
         let table = self.load().await?;
         let current = table.metadata().current_snapshot_id();

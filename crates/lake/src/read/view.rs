@@ -11,6 +11,7 @@
 use std::time::Instant;
 
 use watershed_schema::{Seq, TenantId};
+use watershed_supervision::boxed;
 
 use crate::read::{FileOfShard, Pinned, ShardRows};
 use crate::{Freshness, Lake, LakeError, Moment, Watermark};
@@ -39,6 +40,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn view(&self, tenant: &TenantId) -> Result<View, LakeError> {
         self.recent_view(tenant, &Freshness::since(Some(Instant::now())))
             .await
@@ -48,6 +50,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn recent_view(
         &self,
         tenant: &TenantId,
@@ -137,6 +140,7 @@ impl View {
     ///
     /// # Errors
     /// When manifests cannot be read.
+    #[boxed]
     pub async fn files_of_shard(&self, wanted: &ShardRows) -> Result<Vec<FileOfView>, LakeError> {
         let mut files = Vec::new();
         for (table, pinned) in self.tables.iter().enumerate() {

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use iceberg::{Catalog, Result};
+use watershed_supervision::boxed;
 
 pub use catalog::RestCatalog;
 pub use failure::Failure;
@@ -77,8 +78,9 @@ pub struct Settings {
 ///
 /// # Errors
 /// When the settings cannot be used.
+#[boxed]
 pub async fn catalog(settings: &Settings, files: &Files) -> Result<Arc<dyn Catalog>> {
-    Ok(Arc::new(RestCatalog::new(settings, files)?))
+    Ok(Arc::new(RestCatalog::new(settings, files)?) as Arc<dyn Catalog>)
 }
 
 /// The way into the same catalog for compaction ([`crate::Lake::with_updates`]).

@@ -8,6 +8,7 @@ use backon::Retryable;
 use iceberg::spec::{NestedField, NestedFieldRef, Schema, TableMetadata};
 use iceberg::table::Table;
 use iceberg::transaction::{ApplyTransactionAction, Transaction};
+use watershed_supervision::boxed;
 
 use crate::table::hints::Hint;
 use crate::table::{fit, with_metadata};
@@ -21,6 +22,7 @@ impl EventTable {
     ///
     /// # Errors
     /// [`LakeError::Foreign`] for a table that is not ours; when the catalog fails.
+    #[boxed]
     pub async fn evolve(&self, fields: &[NestedFieldRef]) -> Result<(), LakeError> {
         (|| async { self.add_missing(fields, &mut BTreeSet::new()).await })
             .retry(backoff::commit())

@@ -9,6 +9,7 @@ use iceberg::table::Table;
 use iceberg::transaction::{ApplyTransactionAction as _, Transaction};
 use iceberg::{ErrorKind, TableIdent, TableRequirement, TableUpdate};
 use uuid::Uuid;
+use watershed_supervision::boxed;
 
 use crate::storage::backoff;
 use crate::storage::rest::Failure;
@@ -50,6 +51,7 @@ fn missing(table: Option<&TableMetadata>, encodings: Encodings) -> Vec<Hint> {
 ///
 /// # Errors
 /// When the catalog objects to something else than that requirement or a missing table.
+#[boxed]
 pub async fn probe_commit(
     catalog: &dyn Updates,
     table: Option<&TableMetadata>,

@@ -8,6 +8,7 @@ use backon::Retryable;
 use iceberg::{Catalog, NamespaceIdent, TableIdent};
 use parking_lot::Mutex;
 use watershed_schema::TenantId;
+use watershed_supervision::boxed;
 
 use crate::error::TableNameTooLong;
 use crate::partitioning::Partitioning;
@@ -75,6 +76,7 @@ impl Lake {
     ///
     /// # Errors
     /// [`LakeError::Foreign`] for a table that is not like ours, else when the catalog or the storage fails.
+    #[boxed]
     pub async fn open(catalog: Arc<dyn Catalog>) -> Result<Self, LakeError> {
         Self::open_by(catalog, Partitioning::default()).await
     }
@@ -84,6 +86,7 @@ impl Lake {
     ///
     /// # Errors
     /// Like [`Lake::open`].
+    #[boxed]
     pub async fn open_by(catalog: Arc<dyn Catalog>, by: Partitioning) -> Result<Self, LakeError> {
         let lake = Self::new(catalog, by);
         lake.shared.open(by).await?;
@@ -160,6 +163,7 @@ impl Lake {
 
     /// Waits for the turn to hold many rows in memory. Call it before reading a run; merges take
     /// their own turns.
+    #[boxed]
     pub async fn turn(&self) -> Turn {
         self.shared.files.turns().next().await
     }
@@ -168,6 +172,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn tables(&self) -> Result<Vec<EventTable>, LakeError> {
         let mut tables = vec![self.shared.clone()];
         for own in self.shared.own_tables(&self.shared.load().await?)? {
@@ -188,6 +193,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn watermark(&self) -> Result<Watermark, LakeError> {
         self.prepare().await?;
         self.shared.watermark().await

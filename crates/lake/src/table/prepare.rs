@@ -3,6 +3,7 @@
 //! Writes complete the preparation first. Reads do not need it.
 
 use object_store::{Error, ObjectStoreExt as _};
+use watershed_supervision::boxed;
 
 use crate::format::s3_tables::{S3_TABLES_WARNING, is_in_s3_tables};
 use crate::format::side_files::{INSIDE_DATA, OWNER_FILE, is_inside_data, path};
@@ -18,6 +19,7 @@ impl Lake {
     ///
     /// # Errors
     /// [`LakeError::Foreign`] for an incompatible table; when the catalog or the storage fails.
+    #[boxed]
     pub async fn prepare(&self) -> Result<(), LakeError> {
         let mut state = self.preparation.lock().await;
         if !state.is_complete {

@@ -7,6 +7,7 @@ use backon::Retryable;
 use iceberg::spec::UnboundPartitionField;
 use iceberg::table::Table;
 use iceberg::{TableRequirement, TableUpdate};
+use watershed_supervision::boxed;
 
 use crate::partitioning::Partitioning;
 use crate::table::fit;
@@ -20,6 +21,7 @@ impl EventTable {
     ///
     /// # Errors
     /// [`LakeError::NotPartitionable`] without [`crate::Updates`]; else when the catalog fails.
+    #[boxed]
     pub async fn partition_by(&self, by: Partitioning) -> Result<(), LakeError> {
         (|| self.change_to(by))
             .retry(backoff::commit())

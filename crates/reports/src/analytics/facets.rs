@@ -13,6 +13,7 @@ use watershed_query::analysis::{VALUES_MAX, ValueCounts, filter};
 use watershed_query::{QueryError, search_field};
 use watershed_schema::Kind;
 use watershed_schema::sql::literal;
+use watershed_supervision::boxed;
 
 use crate::Reader;
 
@@ -83,6 +84,7 @@ struct Bucket {
 
 impl Reader {
     /// Counts the frequent values of fields among the events that match a search.
+    #[boxed]
     pub async fn facets(&self, request: &FacetsRequest) -> Result<FacetsResponse, QueryError> {
         let limit = request.limit.unwrap_or(LIMIT_DEFAULT);
         if !(1..=LIMIT_MAX).contains(&limit) {

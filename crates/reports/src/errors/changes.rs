@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 use watershed_alerts::{ErrorChange, Sample};
 use watershed_panels::Labels;
 use watershed_query::QueryError;
+use watershed_supervision::boxed;
 
 use super::{ErrorStatus, GROUPS_MAX, LOOKBACK_US, Marks, Row, Statements};
 use crate::{Reader, Selection};
@@ -18,6 +19,7 @@ pub struct KnownErrors(Mutex<BTreeSet<String>>);
 
 impl Reader {
     /// A sample for each such group of the selection; its value is the number of occurrences.
+    #[boxed]
     pub async fn changed_errors(
         &self,
         selection: &Selection,

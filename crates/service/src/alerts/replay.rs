@@ -15,6 +15,7 @@ use watershed_query::Frame;
 use watershed_reports::measures::{Times, common_divisor, grouping};
 use watershed_schema::TenantId;
 use watershed_schema::proto::{RuleTest, TestRulesRequest, TestRulesResponse};
+use watershed_supervision::boxed;
 
 use super::evaluate::{BOUNDS, frame, sample, whole};
 use super::{Evaluator, Share, to_proto};
@@ -39,6 +40,7 @@ const RESPONSE_FACTOR: usize = 4;
 
 impl Service {
     /// The alerts that the rules of a file would have had.
+    #[boxed]
     pub async fn test_rules(
         &self,
         caller: &Caller,

@@ -9,6 +9,7 @@ use watershed_documents::Span;
 use watershed_memory::request;
 use watershed_schema::TenantId;
 use watershed_schema::proto::{self, ListRulesResponse, Object};
+use watershed_supervision::boxed;
 
 use super::{CHECKPOINT_MS, SLOW_MS, now_ms, to_proto};
 use crate::Service;
@@ -25,6 +26,7 @@ struct Context {
 
 impl Service {
     /// All groups, with the states of their rules.
+    #[boxed]
     pub async fn rules(&self, caller: &Caller) -> Result<ListRulesResponse, Refusal> {
         let tenant = caller.tenant_for(Access::Query)?;
         let stored = match self.parts.node.objects().list(&tenant, RULES).await {

@@ -8,6 +8,7 @@ use watershed_access::{Caller, Refusal};
 use watershed_reports::time;
 use watershed_schema::proto::{self, DeletionPreview, Loss, PeerDeleteFilter};
 use watershed_schema::{Column, DeletedRows, Row, TenantId, Value};
+use watershed_supervision::boxed;
 
 use super::RowsToDelete;
 use super::jobs::{Jobs, parameters, previous_ids_of};
@@ -37,6 +38,7 @@ struct Found {
 impl Service {
     /// Describes what [`Service::delete_rows`] would delete. It uses queries on this node, so that no
     /// other node receives anything that could delete.
+    #[boxed]
     pub async fn preview_deletion(
         &self,
         caller: &Caller,
@@ -78,6 +80,7 @@ impl Service {
     }
 
     /// The counts of that preview.
+    #[boxed]
     pub async fn count_rows_to_delete(
         &self,
         caller: &Caller,

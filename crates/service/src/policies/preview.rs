@@ -8,6 +8,7 @@ use watershed_policy::{KIND, Kept, Layers, NAME, Policy, Stored, takes_more};
 use watershed_reports::time;
 use watershed_schema::proto::{PolicyPreview, PolicyRequest, RetentionPreview, RulePreview};
 use watershed_schema::{EVENT_TYPES, TenantId};
+use watershed_supervision::boxed;
 use watershed_usage::{Day, Tally};
 
 use super::{Target, which};
@@ -20,6 +21,7 @@ const IS_CALL: &str = "event_type = 'track' AND event_name IN ('identify', 'alia
 
 impl Service {
     /// Returns what [`Service::apply_policy`] would change, drop of the last 24 hours, and delete.
+    #[boxed]
     pub async fn preview_policy(
         &self,
         caller: &Caller,

@@ -13,6 +13,7 @@ use watershed_lake::{LakeError, Pinned};
 use watershed_schema::TenantId;
 use watershed_schema::proto::Object;
 use watershed_sourcemaps::{FOLDER, Index, KIND, NAME, Pointer};
+use watershed_supervision::boxed;
 
 use crate::Service;
 use crate::failure::Failures;
@@ -124,6 +125,7 @@ impl Service {
     }
 
     /// Applies the retention of maps and deletes unused files, until the future is dropped.
+    #[boxed]
     pub async fn maintain_source_maps(&self) -> Infallible {
         let mut unused = BTreeSet::new();
         loop {

@@ -7,6 +7,7 @@ use watershed_memory::{Purpose, Reservation};
 use watershed_query::Lookup;
 use watershed_schema::wire::{Fields, Raw};
 use watershed_schema::{EventType, proto};
+use watershed_supervision::boxed;
 use watershed_traces::list::{Listing, Sort};
 use watershed_traces::{Table, span};
 
@@ -82,6 +83,7 @@ fn span_of(event: proto::Event) -> Option<Span> {
 
 impl Service {
     /// The spans of the traces with these ids.
+    #[boxed]
     pub async fn traces_by_id(&self, caller: &Caller, ids: &[String]) -> Result<Traces, Refusal> {
         let (mut lookups, mut memory) = (Vec::new(), self.memory().empty(Purpose::Query));
         for id in ids {
@@ -97,6 +99,7 @@ impl Service {
     }
 
     /// The spans of the newest traces that have a matching span.
+    #[boxed]
     pub async fn search_traces(
         &self,
         caller: &Caller,

@@ -11,6 +11,7 @@ use tokio::time::sleep;
 use watershed_actors::{Node, now_us};
 use watershed_lake::{FilesByDay, LakeError};
 use watershed_query::request_threads;
+use watershed_supervision::boxed;
 use watershed_usage::{Day, Meter, MeterId, Tally};
 
 use super::ledgers;
@@ -65,6 +66,7 @@ fn save(folder: &Path, files: &[(String, Tally)], today: Day) -> io::Result<()> 
 
 impl Service {
     /// Keeps this node's counts and the lake's ledgers current, until the future is dropped.
+    #[boxed]
     pub async fn record_usage(&self) -> Infallible {
         let saving = async {
             loop {
@@ -80,6 +82,7 @@ impl Service {
     }
 
     /// Saves this node's counts of received events.
+    #[boxed]
     pub async fn save_usage(&self) {
         let (node, today) = (&self.parts.node, Day::of(now_us()));
         let numbered = MeterId(node.me_and_committer().0.0);

@@ -11,6 +11,7 @@ use watershed_memory::Purpose;
 use watershed_query::{LiveLimits, LiveQuery, Windows};
 use watershed_schema::proto::subscribe_request::Start;
 use watershed_schema::{ShardId, TenantId, proto};
+use watershed_supervision::boxed;
 
 use super::place::ResumePoints;
 use super::{EventTime, Live, LiveRequest, TICK, micros};
@@ -68,6 +69,7 @@ impl Streams {
     ///
     /// # Errors
     /// When the query is invalid, or its subscription cannot be opened.
+    #[boxed]
     pub async fn live(&self, tenant: TenantId, live: LiveRequest) -> Result<Live, StreamError> {
         let query_hash = live.hash(&tenant);
         let LiveRequest {

@@ -11,6 +11,7 @@ use watershed_schema::limits::SHARDS_MAX;
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{AddShards, AssignShard, RoutingChange, TenantStatus};
 use watershed_schema::{GroupId, ShardId, TenantId};
+use watershed_supervision::boxed;
 
 use super::Operator;
 use crate::control::status::seen;
@@ -26,6 +27,7 @@ impl Operator {
     ///
     /// # Errors
     /// [`OperatorError`].
+    #[boxed]
     pub async fn set_shards(&self, count: u32) -> Result<(), OperatorError> {
         let mut view = self.with_generations().await?;
         while count as usize != view.shards.len() {
@@ -69,6 +71,7 @@ impl Operator {
     ///
     /// # Errors
     /// [`OperatorError`].
+    #[boxed]
     pub async fn spread(&self, tenant: &TenantId, count: u32) -> Result<(), OperatorError> {
         let routing = Arc::clone(&self.with_generations().await?.routing);
         let has = routing.shards();

@@ -13,6 +13,7 @@ use watershed_schema::proto::{
     PeerPropose, PeerRefusal, PeerScan, PeerTail, PeerTransfer, PeerVoters,
 };
 use watershed_schema::{EntryKind, EventBatch, GroupId, NodeId, Seq};
+use watershed_supervision::boxed;
 use watershed_usage::{Day, MeterId};
 
 use super::Gateway;
@@ -33,6 +34,7 @@ impl Gateway {
     ///
     /// # Errors
     /// Why it cannot be answered at all.
+    #[boxed]
     pub async fn answer(
         &self,
         kind: u8,
@@ -57,6 +59,7 @@ impl Gateway {
     ///
     /// # Errors
     /// Why it cannot be answered.
+    #[boxed]
     pub async fn beat(&self, group: GroupId, body: Bytes) -> Result<Bytes, GatewayError> {
         let here = self
             .local

@@ -10,6 +10,7 @@ use watershed_cluster::Role;
 use watershed_schema::proto::peer_refusal::Reason;
 use watershed_schema::proto::{PeerAppend, PeerFence, PeerFenced};
 use watershed_schema::{NodeId, Seq};
+use watershed_supervision::boxed;
 
 use super::ShardHandle;
 use crate::Method;
@@ -75,6 +76,7 @@ impl ShardHandle {
     ///
     /// # Errors
     /// [`ReadError::NoLeader`].
+    #[boxed]
     pub async fn start_of(&self, generation: u64) -> Result<Seq, ReadError> {
         let known = || self.fences.fences.lock().start_of(generation);
         if known().is_none() {

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use watershed_hot::ScanRequest;
 use watershed_schema::Seq;
+use watershed_supervision::boxed;
 
 use super::ShardHandle;
 use super::wire;
@@ -40,6 +41,7 @@ impl ShardHandle {
 
     /// A position from which the log has all of the shard's matching events and no deleted one, as of
     /// the last [`Self::read_index`]. `None` if there is none, or if that cannot be established.
+    #[boxed]
     pub async fn covered_from(&self, mut request: ScanRequest) -> Option<Seq> {
         request.from_seq = self.lake_change.lock().last.below;
         if let Some(replica) = self.here() {

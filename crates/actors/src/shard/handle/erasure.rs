@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use watershed_cluster::GroupError;
 use watershed_schema::proto::{Archived, Erasure};
 use watershed_schema::{EntryKind, NodeId, TenantId};
+use watershed_supervision::boxed;
 
 use super::ShardHandle;
 use crate::Method;
@@ -48,6 +49,7 @@ impl ShardHandle {
     ///
     /// # Errors
     /// [`ReadError::NoLeader`] when leadership cannot be confirmed.
+    #[boxed]
     pub async fn erasure(&self) -> Result<Erased, ReadError> {
         self.report().await?;
         Ok(self.known_erasure())
@@ -97,6 +99,7 @@ impl ShardHandle {
     ///
     /// # Errors
     /// When the shard has no leader.
+    #[boxed]
     pub async fn record_lake_change(&self) -> Result<(), GroupError> {
         let entry = Archived {
             to_seq_exclusive: self.positions().archived().0,

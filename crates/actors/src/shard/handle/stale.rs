@@ -5,6 +5,7 @@ use prost::Message as _;
 use watershed_hot::ScanRequest;
 use watershed_schema::proto::{BatchHeader, PeerPage, ReplicaStatus};
 use watershed_schema::{NodeId, Seq};
+use watershed_supervision::boxed;
 
 use super::wire;
 use super::{ShardHandle, of_read};
@@ -45,6 +46,7 @@ impl StaleReplica {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn read(&self, request: ScanRequest) -> Result<Page, ReadError> {
         match self.local() {
             Some(replica) => replica.read(request).await,
@@ -56,6 +58,7 @@ impl StaleReplica {
     ///
     /// # Errors
     /// [`ReadError`].
+    #[boxed]
     pub async fn heads(&self, request: ScanRequest) -> Result<Vec<(Seq, BatchHeader)>, ReadError> {
         match self.local() {
             Some(replica) => replica.heads(request).await,

@@ -9,6 +9,7 @@ use iceberg::spec::{
 };
 use iceberg::table::Table;
 use watershed_schema::proto::{PeerMerge, PeerMergeInput, PeerMergeTask};
+use watershed_supervision::boxed;
 
 use super::CompactionLimits;
 use super::files::Written;
@@ -125,6 +126,7 @@ impl Lake {
     ///
     /// # Errors
     /// [`LakeError::Overtaken`] if the table is not as the job expects; when the catalog or the storage fails.
+    #[boxed]
     pub async fn merge(
         &self,
         job: &PeerMerge,

@@ -4,6 +4,7 @@
 
 use bytes::Bytes;
 use iceberg::io::FileIO;
+use watershed_supervision::boxed;
 
 use crate::format::side_files::{is_inside_data, path};
 use crate::{Lake, LakeError};
@@ -13,6 +14,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn store_deletion(&self, id: &str, request: Bytes) -> Result<(), LakeError> {
         let (io, path) = self.deletion_file(id).await?;
         Ok(io.new_output(path)?.write(request).await?)
@@ -22,6 +24,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog or the storage fails.
+    #[boxed]
     pub async fn stored_deletion(&self, id: &str) -> Result<Option<Bytes>, LakeError> {
         let (io, path) = self.deletion_file(id).await?;
         if !io.exists(&path).await? {
@@ -34,6 +37,7 @@ impl Lake {
     ///
     /// # Errors
     /// When the catalog fails.
+    #[boxed]
     pub async fn remove_deletion(&self, id: &str) -> Result<Vec<String>, LakeError> {
         let (io, path) = self.deletion_file(id).await?;
         Ok(crate::maintenance::expire::gone::delete(&io, [path])
