@@ -173,6 +173,22 @@ const LAYERS: &[Layer] = &[
         ],
         &[],
     ),
+    layer(
+        "transport",
+        &[
+            "supervision",
+            "schema",
+            "cluster",
+            "peer",
+            "actors",
+            "catalog",
+            "lake",
+            "memory",
+            "sample",
+            "sources",
+        ],
+        &["clap"],
+    ),
     layer("client", &["schema"], &["tonic"]),
     layer(
         "pump",
@@ -268,6 +284,7 @@ const LAYERS: &[Layer] = &[
     layer(
         "node",
         &[
+            "transport",
             "supervision",
             "schema",
             "sample",

@@ -1,10 +1,8 @@
 //! This node's identity in its cluster and its connections to the other nodes.
 
-mod beats;
 mod gauges;
 mod join;
 pub(crate) mod monitor;
-mod peers;
 mod presence;
 mod seeds;
 pub(crate) mod workers;
@@ -18,10 +16,10 @@ use watershed_actors::{Backlog, Budget, Gateway, Membership, Peers, TableLog};
 use watershed_peer::{Config as PeerConfig, Fabric, Security};
 use watershed_schema::NodeId;
 use watershed_schema::proto::{FoundCluster, JoinNode, NodeState};
+use watershed_transport::FabricPeers;
 
 use crate::Config;
 pub(crate) use gauges::Gauges;
-use peers::FabricPeers;
 pub(crate) use presence::Presence;
 use watershed_storage::identity::{Identity, new_cluster_id};
 
@@ -90,7 +88,7 @@ async fn connect(
     presence.enter("waiting for the other nodes and for the replicas to catch up");
     let settings = peer_config(config, me, identity.cluster_id)?;
     let fabric = Arc::new(
-        Fabric::start(settings, peers::service(gateway.clone()))
+        Fabric::start(settings, watershed_transport::service(gateway.clone()))
             .await
             .context("cluster_addr")?,
     );

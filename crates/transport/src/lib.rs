@@ -1,5 +1,7 @@
 //! The actors' way to other nodes, over the sessions of `watershed-peer`.
 
+mod beats;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -12,10 +14,10 @@ use watershed_peer::limits::{BODY_BYTES_MAX, GUEST_NODE_MIN, URGENT_BYTES_MAX};
 use watershed_peer::{Chunked, Fabric, Refused, Request, Service};
 use watershed_schema::{GroupId, NodeId};
 
-use super::beats::{self, BEATS, Beats, of_call};
+use beats::{BEATS, Beats, of_call};
 
 /// Sessions with the other nodes.
-pub(super) struct FabricPeers {
+pub struct FabricPeers {
     fabric: Arc<Fabric>,
     beats: Arc<Beats>,
     me: NodeId,
@@ -23,11 +25,13 @@ pub(super) struct FabricPeers {
     /// See `Identity::fenced`. A partly applied control log still lists them as members.
     fenced: Vec<u64>,
     /// Cancelled when the control log has named the members for the first time.
-    pub(super) knows_members: CancellationToken,
+    pub knows_members: CancellationToken,
 }
 
 impl FabricPeers {
-    pub(super) fn new(fabric: Arc<Fabric>, me: NodeId, gateway: Gateway, fenced: Vec<u64>) -> Self {
+    /// The nodes in `fenced` are never dialled, although the control log may list them.
+    #[must_use]
+    pub fn new(fabric: Arc<Fabric>, me: NodeId, gateway: Gateway, fenced: Vec<u64>) -> Self {
         Self {
             beats: Beats::new(Arc::clone(&fabric)),
             fabric,
@@ -119,7 +123,8 @@ impl Peers for FabricPeers {
 }
 
 /// The service that other nodes call.
-pub(super) fn service(gateway: Gateway) -> Arc<dyn Service> {
+#[must_use]
+pub fn service(gateway: Gateway) -> Arc<dyn Service> {
     Arc::new(Chunked::new(Incoming(gateway), |kind| {
         Method::from_number(kind).is_some()
     }))
