@@ -1,6 +1,8 @@
 //! `cargo xtask test`: the gate, and with `--all` the tests in modules named `long` too.
 
 #[cfg(test)]
+mod features;
+#[cfg(test)]
 mod names;
 mod prerequisites;
 mod releases;
