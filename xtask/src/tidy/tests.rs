@@ -1,5 +1,6 @@
 //! The project follows its rules, and the rules find what breaks them.
 
+use super::layers::layer;
 use super::*;
 
 #[test]
