@@ -31,7 +31,7 @@ impl Marker {
     /// Writes the file if the lake has the audit event of a new key.
     #[boxed]
     pub async fn recover_from(&self, lake: &Lake) -> anyhow::Result<()> {
-        if !self.exists() && Box::pin(lake.may_have_success(AUDIT_TENANT, "key.created")).await? {
+        if !self.exists() && lake.may_have_success(AUDIT_TENANT, "key.created").await? {
             self.write()?;
         }
         Ok(())

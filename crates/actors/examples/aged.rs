@@ -115,7 +115,7 @@ impl Generator {
             epoch: EPOCH,
             commit_id: Uuid::now_v7(),
         };
-        Box::pin(self.lake.commit_on(Some(pinned), &request)).await?;
+        self.lake.commit_on(Some(pinned), &request).await?;
         Ok(())
     }
 

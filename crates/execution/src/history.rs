@@ -21,6 +21,7 @@ use futures::future::BoxFuture;
 use tokio::time::Instant;
 use watershed_lake::{FileOfView, Freshness, Lake, LakeError, ShardRows, View};
 use watershed_schema::{Column, Seq};
+use watershed_supervision::boxed;
 
 use crate::hot::lake_changed;
 use crate::limits::allowance::Allowances;
@@ -126,25 +127,24 @@ impl History {
     ///
     /// # Errors
     /// [`QueryError`].
-    pub fn next_step(&mut self) -> BoxFuture<'_, Result<Option<HistoryStep>, QueryError>> {
-        Box::pin(async move {
-            if self.page.is_none() {
-                if self.wanted.from >= self.wanted.to {
-                    return Ok(None);
-                }
-                self.page = Some(self.next_page().await?);
+    #[boxed]
+    pub async fn next_step(&mut self) -> Result<Option<HistoryStep>, QueryError> {
+        if self.page.is_none() {
+            if self.wanted.from >= self.wanted.to {
+                return Ok(None);
             }
-            let page = self.page.as_mut().expect("invariant: it was just read");
-            let step = page.step(&self.wanted.tenant, self.wanted.from)?;
-            if page.is_over() {
-                self.page = None;
-            }
-            self.wanted.from = step.to;
-            if self.kept.as_ref().is_some_and(|kept| kept.to() <= step.to) {
-                self.kept = None;
-            }
-            Ok(Some(step))
-        })
+            self.page = Some(self.next_page().await?);
+        }
+        let page = self.page.as_mut().expect("invariant: it was just read");
+        let step = page.step(&self.wanted.tenant, self.wanted.from)?;
+        if page.is_over() {
+            self.page = None;
+        }
+        self.wanted.from = step.to;
+        if self.kept.as_ref().is_some_and(|kept| kept.to() <= step.to) {
+            self.kept = None;
+        }
+        Ok(Some(step))
     }
 
     async fn next_page(&mut self) -> Result<Page, QueryError> {

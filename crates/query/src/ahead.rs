@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::TryStreamExt as _;
-use futures::future::BoxFuture;
 use tokio::time::sleep;
 use watershed_memory::Purpose;
+use watershed_supervision::boxed;
 
 use crate::scan::events::Events;
 use crate::states::Use;
@@ -22,27 +22,25 @@ const PAUSE_FACTOR: u32 = 9;
 
 impl Engine {
     /// Keeps the states of the aggregates that are in use ready for their next request.
-    pub fn keep_states_ready(&self) -> BoxFuture<'_, Infallible> {
-        Box::pin(async move {
-            loop {
-                sleep(INTERVAL).await;
-                self.compute_states_ahead(3 * INTERVAL).await;
-            }
-        })
+    #[boxed]
+    pub async fn keep_states_ready(&self) -> Infallible {
+        loop {
+            sleep(INTERVAL).await;
+            self.compute_states_ahead(3 * INTERVAL).await;
+        }
     }
 
     /// One round of that, for the aggregates that were not used within `idle`.
-    pub fn compute_states_ahead(&self, idle: Duration) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            for one in self.in_use.waiting(idle) {
-                let (start, engine) = (Instant::now(), self.clone());
-                let work = async move { engine.compute_ahead(&one).await };
-                if let Err(error) = self.spawn(Purpose::Query, DEADLINE, work).result().await {
-                    tracing::debug!(%error, "states were not computed ahead");
-                }
-                sleep(start.elapsed() * PAUSE_FACTOR).await;
+    #[boxed]
+    pub async fn compute_states_ahead(&self, idle: Duration) {
+        for one in self.in_use.waiting(idle) {
+            let (start, engine) = (Instant::now(), self.clone());
+            let work = async move { engine.compute_ahead(&one).await };
+            if let Err(error) = self.spawn(Purpose::Query, DEADLINE, work).result().await {
+                tracing::debug!(%error, "states were not computed ahead");
             }
-        })
+            sleep(start.elapsed() * PAUSE_FACTOR).await;
+        }
     }
 
     async fn compute_ahead(&self, one: &Use) -> Result<(), QueryError> {

@@ -17,6 +17,7 @@ use prost::Message as _;
 use watershed_memory::{Purpose, Reservation};
 use watershed_schema::arrow::{ColumnsBuilder, schema_of};
 use watershed_schema::{Column, Row, Seq, TenantId, Value, key_hash, proto, wire};
+use watershed_supervision::boxed;
 
 use crate::limits::batch_size;
 use crate::runtime::{self, Attempts, Scope, cores};
@@ -64,24 +65,26 @@ impl Engine {
     ///
     /// # Errors
     /// [`QueryError`].
-    pub fn trace<'a>(
-        &'a self,
-        tenant: &'a TenantId,
-        trace_id: &'a str,
-    ) -> BoxFuture<'a, Result<Vec<proto::Event>, QueryError>> {
-        Box::pin(async move { decode(self.lookup(tenant, Lookup::Trace, trace_id).await?) })
+    #[boxed]
+    pub async fn trace(
+        &self,
+        tenant: &TenantId,
+        trace_id: &str,
+    ) -> Result<Vec<proto::Event>, QueryError> {
+        decode(self.lookup(tenant, Lookup::Trace, trace_id).await?)
     }
 
     /// All events of a session, ordered by time and decoded.
     ///
     /// # Errors
     /// [`QueryError`].
-    pub fn session<'a>(
-        &'a self,
-        tenant: &'a TenantId,
-        session_id: &'a str,
-    ) -> BoxFuture<'a, Result<Vec<proto::Event>, QueryError>> {
-        Box::pin(async move { decode(self.lookup(tenant, Lookup::Session, session_id).await?) })
+    #[boxed]
+    pub async fn session(
+        &self,
+        tenant: &TenantId,
+        session_id: &str,
+    ) -> Result<Vec<proto::Event>, QueryError> {
+        decode(self.lookup(tenant, Lookup::Session, session_id).await?)
     }
 
     /// All events with an id, ordered by time, as an encoded `GetTraceResponse`. It counts against

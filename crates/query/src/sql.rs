@@ -23,6 +23,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
 use watershed_schema::TenantId;
+use watershed_supervision::boxed;
 
 use crate::{Engine, QueryError};
 use request::Request;
@@ -95,30 +96,29 @@ impl Engine {
     ///
     /// # Errors
     /// Any error before the first row. Later ones end the stream.
-    pub fn sql_encoded(
+    #[boxed]
+    pub async fn sql_encoded(
         &self,
         query: SqlQuery,
         mut encoder: Box<dyn Encoder>,
-    ) -> BoxFuture<'_, Result<BoxStream<'static, Result<Bytes, QueryError>>, QueryError>> {
-        Box::pin(async move {
-            let (request, is_typed) = (Request::sql(self, query), encoder.is_typed());
-            let mut pieces = results::start(request, is_typed, move |piece, mut memory| {
-                let encoded = match piece {
-                    Piece::Begin(schema) => encoder.begin(&schema),
-                    Piece::Rows(batch) => encoder.rows(&batch),
-                    Piece::End => encoder.end(),
-                };
-                let bytes = encoded.map_err(|error| {
-                    QueryError::invalid("format", format!("cannot hold this result: {error}"))
-                })?;
-                memory.try_resize(bytes.capacity())?;
-                Ok(memory.attach(bytes))
-            });
-            let first = [pieces.try_next().await?, pieces.try_next().await?];
-            Ok(stream::iter(first.into_iter().flatten().map(Ok))
-                .chain(pieces)
-                .boxed())
-        })
+    ) -> Result<BoxStream<'static, Result<Bytes, QueryError>>, QueryError> {
+        let (request, is_typed) = (Request::sql(self, query), encoder.is_typed());
+        let mut pieces = results::start(request, is_typed, move |piece, mut memory| {
+            let encoded = match piece {
+                Piece::Begin(schema) => encoder.begin(&schema),
+                Piece::Rows(batch) => encoder.rows(&batch),
+                Piece::End => encoder.end(),
+            };
+            let bytes = encoded.map_err(|error| {
+                QueryError::invalid("format", format!("cannot hold this result: {error}"))
+            })?;
+            memory.try_resize(bytes.capacity())?;
+            Ok(memory.attach(bytes))
+        });
+        let first = [pieces.try_next().await?, pieces.try_next().await?];
+        Ok(stream::iter(first.into_iter().flatten().map(Ok))
+            .chain(pieces)
+            .boxed())
     }
 }
 

@@ -28,6 +28,6 @@ impl Service {
         client: Option<IpAddr>,
         callback: &Callback<'_>,
     ) -> Result<CreatedKey, Refusal> {
-        Box::pin(self.auth().finish_sign_in(client, callback)).await
+        self.auth().finish_sign_in(client, callback).await
     }
 }

@@ -418,7 +418,7 @@ impl Stream {
                 .sum::<usize>();
             if self.replayed >= PIECE_EVENTS {
                 self.replayed = 0;
-                Box::pin(PRIORITY.next_piece()).await;
+                PRIORITY.next_piece().await;
             }
         }
         let (events, count) = E::encode(shard, &unsent.found)?;

@@ -2,8 +2,19 @@
 //! in their own crate.
 
 const CRATES: &[&str] = &[
-    "lake", "catalog", "cluster", "peer", "actors", "streams", "storage", "access", "backup",
-    "reports", "service", "query",
+    "lake",
+    "catalog",
+    "cluster",
+    "peer",
+    "actors",
+    "streams",
+    "storage",
+    "access",
+    "backup",
+    "reports",
+    "service",
+    "query",
+    "execution",
 ];
 
 /// One for each that is not boxed. A generic function is compiled by its callers in any case.

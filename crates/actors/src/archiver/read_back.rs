@@ -93,12 +93,14 @@ impl LakeCheck {
             .replicas()
             .map(|replica| (replica.id(), replica.positions().trimmed()))
             .collect();
-        let result = Box::pin(self.lake.read_back(Extent::Rows {
-            from: &hot,
-            to,
-            ahead,
-        }))
-        .await;
+        let result = self
+            .lake
+            .read_back(Extent::Rows {
+                from: &hot,
+                to,
+                ahead,
+            })
+            .await;
         let problem = result.as_ref().map_or_else(
             |error| Some(error.to_string()),
             |found| describe_missing(&found.missing),
@@ -119,7 +121,7 @@ impl LakeCheck {
                 sleep(TICK).await;
             }
             let started = Instant::now();
-            let result = Box::pin(self.lake.read_back(extent)).await;
+            let result = self.lake.read_back(extent).await;
             let mut pause = started.elapsed() * UNHEALTHY_PAUSE_FACTOR;
             let warning = match result {
                 Ok(found) => {

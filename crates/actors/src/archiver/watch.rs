@@ -48,7 +48,7 @@ impl LakeCheck {
             }
             pause = (started.elapsed() * PAUSE_FACTOR).clamp(shortest, PAUSE_MAX);
             if pruned_at.elapsed() >= prune_in {
-                match Box::pin(self.lake.prune_disk_cache()).await {
+                match self.lake.prune_disk_cache().await {
                     Ok(()) => (pruned_at, prune_in) = (Instant::now(), prune_interval),
                     Err(error) => tracing::debug!(%error, "cannot prune the disk cache"),
                 }

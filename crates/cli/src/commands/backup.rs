@@ -119,7 +119,7 @@ pub(crate) async fn restore(flags: RestoreFlags) -> Result<(), Failure> {
     let config = flags.settings.load_storage()?;
     let data_dir = config.data_dir.clone();
     let Some(source) = &flags.source else {
-        let restored = Box::pin(backup::restore_from_lake(config)).await?;
+        let restored = backup::restore_from_lake(config).await?;
         warn(&restored.warnings);
         if flags.json {
             return print_json(&restored);

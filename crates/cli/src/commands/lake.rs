@@ -82,7 +82,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
             settings,
         } => {
             let config = settings.load_storage()?;
-            for file in Box::pin(watershed_storage::move_catalog(&config, &warehouse)).await? {
+            for file in watershed_storage::move_catalog(&config, &warehouse).await? {
                 out::data(&format!("{file}\n"))?;
             }
             out::print_note(&format!(

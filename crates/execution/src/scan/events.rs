@@ -16,6 +16,7 @@ use datafusion::physical_plan::union::UnionExec;
 use watershed_lake::{FileToRead, Pinned, View};
 use watershed_schema::arrow::schema_of;
 use watershed_schema::{Column, TenantId};
+use watershed_supervision::boxed;
 
 use super::predicates::Predicates;
 use super::{hot, lake};
@@ -78,6 +79,7 @@ impl Events {
     }
 
     /// Scans both tiers. The result may contain rows that do not satisfy the conditions.
+    #[boxed]
     pub async fn plan(
         &self,
         state: &dyn Session,

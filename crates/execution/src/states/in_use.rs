@@ -7,6 +7,7 @@ use hashlink::LinkedHashMap;
 use parking_lot::Mutex;
 use watershed_lake::{FileFilter, LakeError, Pinned};
 use watershed_schema::TenantId;
+use watershed_supervision::boxed;
 
 use super::gather::Gather;
 use super::recipe::Recipe;
@@ -91,6 +92,7 @@ impl Use {
     }
 
     /// The states that the same request would need of a table now.
+    #[boxed]
     pub async fn again(&self, pinned: &Pinned) -> Result<Gather, LakeError> {
         let now_us = chrono::Utc::now().timestamp_micros();
         let from_us = self.length_us.map(|length| now_us.saturating_sub(length));

@@ -37,11 +37,9 @@ impl EventTable {
             return Ok(table);
         }
         // The catalog's refusal is not a defect of the rows that are being written.
-        Box::pin(self.evolve(&schema::fields()))
-            .await
-            .map_err(|error| {
-                LakeError::Foreign(format!("cannot add a dropped column again: {error}"))
-            })?;
+        self.evolve(&schema::fields()).await.map_err(|error| {
+            LakeError::Foreign(format!("cannot add a dropped column again: {error}"))
+        })?;
         self.load().await
     }
 

@@ -4,11 +4,12 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use futures::TryStreamExt as _;
-use futures::future::{BoxFuture, try_join_all};
+use futures::future::try_join_all;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use watershed_lake::FieldNames;
 use watershed_schema::{Column, TenantId};
+use watershed_supervision::boxed;
 
 use super::range::{self, Range};
 use crate::scan::events::Events;
@@ -36,34 +37,33 @@ impl Engine {
     ///
     /// # Errors
     /// When the range is invalid or a tier cannot be read.
-    pub fn json_paths(
+    #[boxed]
+    pub async fn json_paths(
         &self,
         tenant: TenantId,
         request: JsonPathsRequest,
-    ) -> BoxFuture<'_, Result<BTreeSet<String>, QueryError>> {
-        Box::pin(async move {
-            let now_us = chrono::Utc::now().timestamp_micros();
-            let range = Range::of(
-                &request.since,
-                &request.from,
-                &request.to,
-                &request.timezone,
-                now_us,
-            )?;
-            let mut names = self
-                .run_query(|engine| of_files(engine, tenant.clone(), range))
-                .await?;
-            let sql = format!(
-                "SELECT ns, {} FROM events WHERE {} ORDER BY timestamp DESC LIMIT {NEWEST_EVENTS}",
-                FieldNames::COLUMNS.map(Column::name).join(", "),
-                range::sql(range)
-            );
-            let mut batches = self.sql(&tenant, &sql, None).await?.batches;
-            while let Some(batch) = batches.try_next().await? {
-                names.add_rows(&batch);
-            }
-            Ok(names.of(tenant.as_str()))
-        })
+    ) -> Result<BTreeSet<String>, QueryError> {
+        let now_us = chrono::Utc::now().timestamp_micros();
+        let range = Range::of(
+            &request.since,
+            &request.from,
+            &request.to,
+            &request.timezone,
+            now_us,
+        )?;
+        let mut names = self
+            .run_query(|engine| of_files(engine, tenant.clone(), range))
+            .await?;
+        let sql = format!(
+            "SELECT ns, {} FROM events WHERE {} ORDER BY timestamp DESC LIMIT {NEWEST_EVENTS}",
+            FieldNames::COLUMNS.map(Column::name).join(", "),
+            range::sql(range)
+        );
+        let mut batches = self.sql(&tenant, &sql, None).await?.batches;
+        while let Some(batch) = batches.try_next().await? {
+            names.add_rows(&batch);
+        }
+        Ok(names.of(tenant.as_str()))
     }
 }
 

@@ -6,8 +6,8 @@ use arrow::datatypes::DataType;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::logical_expr::{Expr, cast};
 use datafusion::prelude::{DataFrame, SessionContext, lit};
-use futures::future::BoxFuture;
 use watershed_schema::{Seq, TenantId, proto};
+use watershed_supervision::boxed;
 
 use super::field::is_hot;
 use super::range::{self, Range};
@@ -37,38 +37,37 @@ enum Tiers {
 }
 
 impl Source {
-    pub fn pin<'a>(
-        engine: &'a Engine,
-        tenant: &'a TenantId,
-        needs: &'a Needs,
-    ) -> BoxFuture<'a, Result<Self, QueryError>> {
-        Box::pin(async move {
-            let mut events = Events::pin(tenant, None, &engine.hot, engine.lake.as_deref()).await?;
-            events.progress = engine.progress.clone();
-            events.progress.begin();
-            let of = |error| QueryError::of(error, engine.limits.memory_bytes);
-            let session = session::for_queries(engine.limits.memory_bytes, engine.partitions())
-                .map_err(of)?;
-            let has_lake = events
-                .pinned
-                .as_ref()
-                .is_some_and(|pinned| !pinned.is_empty());
-            let tiers = match (events.ranges.is_empty(), has_lake) {
-                _ if events.pending.is_some() => Tiers::Both,
-                (false, true) => Tiers::Both,
-                (true, true) => Tiers::Lake,
-                (_, false) => Tiers::Hot,
-            };
-            let shards = shards(&events);
-            let events = session.read_table(Arc::new(events)).map_err(of)?;
-            let events = engine.with_computed(tenant, needs, events).await?;
-            Ok(Self {
-                session,
-                events,
-                memory_bytes: engine.limits.memory_bytes,
-                tiers,
-                shards,
-            })
+    #[boxed]
+    pub async fn pin(
+        engine: &Engine,
+        tenant: &TenantId,
+        needs: &Needs,
+    ) -> Result<Self, QueryError> {
+        let mut events = Events::pin(tenant, None, &engine.hot, engine.lake.as_deref()).await?;
+        events.progress = engine.progress.clone();
+        events.progress.begin();
+        let of = |error| QueryError::of(error, engine.limits.memory_bytes);
+        let session =
+            session::for_queries(engine.limits.memory_bytes, engine.partitions()).map_err(of)?;
+        let has_lake = events
+            .pinned
+            .as_ref()
+            .is_some_and(|pinned| !pinned.is_empty());
+        let tiers = match (events.ranges.is_empty(), has_lake) {
+            _ if events.pending.is_some() => Tiers::Both,
+            (false, true) => Tiers::Both,
+            (true, true) => Tiers::Lake,
+            (_, false) => Tiers::Hot,
+        };
+        let shards = shards(&events);
+        let events = session.read_table(Arc::new(events)).map_err(of)?;
+        let events = engine.with_computed(tenant, needs, events).await?;
+        Ok(Self {
+            session,
+            events,
+            memory_bytes: engine.limits.memory_bytes,
+            tiers,
+            shards,
         })
     }
 
@@ -78,15 +77,11 @@ impl Source {
     }
 
     /// Starts a plan on this node.
-    pub fn rows(
-        &self,
-        plan: DataFrame,
-    ) -> BoxFuture<'_, Result<SendableRecordBatchStream, QueryError>> {
-        Box::pin(async move {
-            let plan = session::Executable::of(plan).await;
-            (plan.and_then(session::Executable::execute))
-                .map_err(|error| QueryError::of(error, self.memory_bytes))
-        })
+    #[boxed]
+    pub async fn rows(&self, plan: DataFrame) -> Result<SendableRecordBatchStream, QueryError> {
+        let plan = session::Executable::of(plan).await;
+        (plan.and_then(session::Executable::execute))
+            .map_err(|error| QueryError::of(error, self.memory_bytes))
     }
 
     /// Aggregates that count all rows and, if both tiers are read, those of the hot tier.

@@ -75,7 +75,7 @@ impl Engine {
                 }
                 hot
             }
-            hot => self.compare(Box::pin(events.with_lake()).await?, hot, &mut known),
+            hot => self.compare(events.with_lake().await?, hot, &mut known),
         };
         if has_all(&events, &known) {
             known.lake_changed = events.lake_changed;

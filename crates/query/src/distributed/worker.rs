@@ -171,7 +171,7 @@ impl Work {
         Ok(match &self.engine.lake {
             Some(lake) if self.terms.reads_lake => {
                 // The coordinator names the files, so any snapshot will do.
-                Box::pin(lake.recent_view(tenant, &Freshness::default()))
+                lake.recent_view(tenant, &Freshness::default())
                     .await?
                     .tables
             }

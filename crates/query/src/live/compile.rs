@@ -13,9 +13,9 @@ use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Projection};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::aggregate::{LoweredAggregate, LoweredAggregateBuilder};
 use datafusion::prelude::SessionContext;
-use futures::future::BoxFuture;
 use watershed_schema::arrow::{data_type, schema_of};
 use watershed_schema::{Column, Kind};
+use watershed_supervision::boxed;
 
 use super::shape;
 use crate::limits::{batch_size, expansion};
@@ -51,42 +51,41 @@ impl LiveQuery {
     ///
     /// # Errors
     /// [`QueryError::InvalidSql`]: no SQL, a clause that has no meaning here, a column that does not exist.
-    pub fn compile(sql: &str) -> BoxFuture<'_, Result<Self, QueryError>> {
-        Box::pin(async move {
-            if sql.len() > TEXT_BYTES_MAX {
-                return Err(invalid(format!(
-                    "the live query has {} bytes, limit {TEXT_BYTES_MAX}",
-                    sql.len()
-                )));
-            }
-            let session = session::for_streams().map_err(QueryError::internal)?;
-            let planned = planned(sql, &session).await?;
-            let LogicalPlan::Projection(Projection {
-                expr,
-                input,
-                schema,
-                ..
-            }) = &planned
-            else {
-                return Err(odd(&planned));
-            };
-            let LogicalPlan::Aggregate(aggregate) = input.as_ref() else {
-                return Err(shape::refused("a SELECT without an aggregate"));
-            };
-            let (filter, source) = match aggregate.input.as_ref() {
-                LogicalPlan::Filter(filter) => (Some(&filter.predicate), filter.input.as_ref()),
-                source => (None, source),
-            };
-            let parts = Parts {
-                session: &session,
-                aggregate,
-                filter,
-                source,
-                batch_rows: batch_size::of(&planned).map_err(QueryError::internal)?,
-                text_bytes: sql.len(),
-            };
-            parts.compiled(expr, schema)
-        })
+    #[boxed]
+    pub async fn compile(sql: &str) -> Result<Self, QueryError> {
+        if sql.len() > TEXT_BYTES_MAX {
+            return Err(invalid(format!(
+                "the live query has {} bytes, limit {TEXT_BYTES_MAX}",
+                sql.len()
+            )));
+        }
+        let session = session::for_streams().map_err(QueryError::internal)?;
+        let planned = planned(sql, &session).await?;
+        let LogicalPlan::Projection(Projection {
+            expr,
+            input,
+            schema,
+            ..
+        }) = &planned
+        else {
+            return Err(odd(&planned));
+        };
+        let LogicalPlan::Aggregate(aggregate) = input.as_ref() else {
+            return Err(shape::refused("a SELECT without an aggregate"));
+        };
+        let (filter, source) = match aggregate.input.as_ref() {
+            LogicalPlan::Filter(filter) => (Some(&filter.predicate), filter.input.as_ref()),
+            source => (None, source),
+        };
+        let parts = Parts {
+            session: &session,
+            aggregate,
+            filter,
+            source,
+            batch_rows: batch_size::of(&planned).map_err(QueryError::internal)?,
+            text_bytes: sql.len(),
+        };
+        parts.compiled(expr, schema)
     }
 
     pub(crate) fn columns(&self) -> &[Column] {

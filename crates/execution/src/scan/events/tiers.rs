@@ -14,6 +14,7 @@ use watershed_lake::integrity::archived_below;
 use watershed_lake::storage::health;
 use watershed_lake::{Freshness, Lake, LakeError, View};
 use watershed_schema::{Seq, TenantId};
+use watershed_supervision::boxed;
 
 use super::Events;
 use crate::hot::lake_changed;
@@ -34,6 +35,7 @@ pub(crate) type Pending = Shared<BoxFuture<'static, Result<View, Arc<LakeError>>
 impl Events {
     /// Hot tails first, the snapshots after: what is archived in between is in both and cut off by the watermark.
     /// With a `trace`, only the shards that may hold it.
+    #[boxed]
     pub async fn pin(
         tenant: &TenantId,
         trace: Option<&str>,
@@ -120,6 +122,7 @@ impl Events {
     }
 
     /// Waits for snapshots that are late.
+    #[boxed]
     pub async fn with_lake(mut self) -> Result<Self, LakeError> {
         let Some(pending) = self.pending.take() else {
             return Ok(self);
@@ -128,29 +131,25 @@ impl Events {
     }
 
     /// Restricts the events to hot ranges and files that have all rows that may match.
-    pub fn select<'a>(
-        &'a self,
-        predicates: &'a Predicates,
-    ) -> BoxFuture<'a, Result<Self, QueryError>> {
-        Box::pin(async move {
-            let is_in_bucket = self
-                .tables()
-                .iter()
-                .any(|table| table.requests_max().is_some());
-            if (is_in_bucket || self.pending.is_some())
-                && let Some(hot) = self.covered(predicates).await
-            {
-                if self.pending.is_some() {
-                    return Ok(hot);
-                }
-                return match promptly(self.listed(predicates, true).boxed()).await {
-                    Some(Ok(both)) => Ok(both),
-                    Some(Err(error)) if !error.is_outage() => Err(error.into()),
-                    _ => Ok(hot),
-                };
+    #[boxed]
+    pub async fn select(&self, predicates: &Predicates) -> Result<Self, QueryError> {
+        let is_in_bucket = self
+            .tables()
+            .iter()
+            .any(|table| table.requests_max().is_some());
+        if (is_in_bucket || self.pending.is_some())
+            && let Some(hot) = self.covered(predicates).await
+        {
+            if self.pending.is_some() {
+                return Ok(hot);
             }
-            Ok(self.listed(predicates, false).await?)
-        })
+            return match promptly(self.listed(predicates, true).boxed()).await {
+                Some(Ok(both)) => Ok(both),
+                Some(Err(error)) if !error.is_outage() => Err(error.into()),
+                _ => Ok(hot),
+            };
+        }
+        Ok(self.listed(predicates, false).await?)
     }
 
     async fn listed(&self, predicates: &Predicates, probes: bool) -> Result<Self, LakeError> {
