@@ -107,7 +107,8 @@ def count(folder: str, filters: list[list[str]]) -> list[list[int]]:
 
 def append(folder: str, rows: list[list[str]]) -> None:
     table = load(folder)
-    schema = pa.schema([field.remove_metadata() for field in table.schema().as_arrow() if not field.nullable])
+    fields = [field for field in table.schema().as_arrow() if not field.nullable or field.name == "timestamp"]
+    schema = pa.schema([field.remove_metadata() for field in fields])
     common = {field.name: "x" if "string" in str(field.type) else 5 for field in schema} | {"event_type": "log"}
     path = f"{folder}/{rows[0][0]}.parquet"
     pq.write_table(pa.Table.from_pylist([common | {"id": id_, "ns": tenant} for id_, tenant in rows], schema), path)
