@@ -70,3 +70,9 @@ export function clock(ms) {
   const seconds = Math.floor(Math.max(0, ms) / 1000);
   return `${Math.floor(seconds / 60)}:${`${seconds % 60}`.padStart(2, "0")}`;
 }
+
+// biome-ignore lint/suspicious/noControlCharactersInRegex: the codes start with the escape character
+export const COLOR_CODE = /\x1b\[([0-?]*)([A-Za-z])/g;
+
+/** @param {string} text */
+export const withoutColors = (text) => text.replace(COLOR_CODE, "");

@@ -1,21 +1,17 @@
 /** @file Terminal colour codes in log messages. */
 
 import { h } from "../lib/dom.js";
+import { COLOR_CODE } from "../lib/format.js";
 
-// biome-ignore lint/suspicious/noControlCharactersInRegex: the codes start with the escape character
-const CODE = /\x1b\[([0-?]*)([A-Za-z])/g;
 /** Black and white are left to the theme, as one of them is unreadable in each. */
 const COLORS = ["", "#d33", "#2a4", "#b80", "#37e", "#b4c", "#19a", ""];
-
-/** @param {string} text */
-export const withoutColors = (text) => text.replace(CODE, "");
 
 /**
  * Shows bold and the 16 basic colours, and drops all other codes.
  * @param {string} text @returns {Node}
  */
 export function colored(text) {
-  const parts = text.split(CODE);
+  const parts = text.split(COLOR_CODE);
   const result = document.createDocumentFragment();
   let color = "";
   let weight = "";

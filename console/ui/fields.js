@@ -1,11 +1,10 @@
 /** @file The fields of an event in sections, with a filter. */
 import { h } from "../lib/dom.js";
 import { asText, flatten } from "../lib/event.js";
-import { duration } from "../lib/format.js";
+import { duration, withoutColors } from "../lib/format.js";
 import { toggle } from "../lib/search.js";
 import { parseTime } from "../lib/time.js";
 import { currentView, link, navigate, param, setParams } from "../lib/url.js";
-import { withoutColors } from "./ansi.js";
 import { chooseFields, chosenFields } from "./columns.js";
 import { copyButton } from "./copy.js";
 import { fieldLabel, valueLabel } from "./names.js";

@@ -1,7 +1,7 @@
 /** @file A stack trace with the libraries' frames folded and the raising frame marked. */
 
 import { h, loadStyle } from "../lib/dom.js";
-import { withoutColors } from "./ansi.js";
+import { withoutColors } from "../lib/format.js";
 
 const FRAME = /^\s+File "|^\s+at |^\s*\d+: |^[^\s@]*@\S+:\d+$/;
 const LIBRARY = new RegExp(

@@ -1,6 +1,5 @@
 /** @file One line that says what happened in an event. */
-import { compact, duration } from "../lib/format.js";
-import { withoutColors } from "./ansi.js";
+import { compact, duration, withoutColors } from "../lib/format.js";
 import { changedColumns } from "./row-change.js";
 
 /** @import { Row } from "../lib/api.js" */

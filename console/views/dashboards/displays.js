@@ -2,9 +2,8 @@
 import { valueText } from "../../charts/time/text.js";
 import { h } from "../../lib/dom.js";
 import { refOf } from "../../lib/event.js";
-import { dateTime, duration, percent } from "../../lib/format.js";
+import { dateTime, duration, percent, withoutColors } from "../../lib/format.js";
 import { parseTime } from "../../lib/time.js";
-import { withoutColors } from "../../ui/ansi.js";
 import { muted, swatch } from "../../ui/parts.js";
 import { table } from "../../ui/table.js";
 import { resultTable } from "../sql/result.js";

@@ -1,7 +1,7 @@
 /** @file The template of a log pattern, as a link to its lines. */
 import { h } from "../../lib/dom.js";
+import { withoutColors } from "../../lib/format.js";
 import { link, param } from "../../lib/url.js";
-import { withoutColors } from "../../ui/ansi.js";
 
 /** @param {import("../../lib/api.js").Row} pattern `within` replaces the search in the URL */
 export function template({ template, search, example, is_new, within = param("q") }) {
