@@ -26,7 +26,8 @@ pub(super) fn faults(name: &str, text: &str) -> Vec<String> {
     let fault = |(at, found): (usize, &str)| {
         let signature = text[at + found.len()..].split("{\n").next()?;
         let (function, rest) = signature.split_at(signature.find(['<', '('])?);
-        let owner = text[..at].rsplit("\nimpl").next()?.lines().next()?;
+        let owner = text[..at].rsplit("\nimpl").next()?;
+        let owner = owner.lines().next().unwrap_or_default();
         let has_types = |generics: &str| generics.starts_with('<') && !generics.starts_with("<'");
         let above = text[..at].trim_end().lines().next_back();
         let is_boxed = above.is_some_and(|line| line.contains("#[boxed"));
