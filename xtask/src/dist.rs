@@ -37,7 +37,7 @@ pub(crate) fn run(root: &Path, mut arguments: impl Iterator<Item = String>) -> a
         }
     }
     if binary.is_none() {
-        crate::cargo(&["build", "--profile", "dist", "--frozen"])?;
+        crate::cargo(&["build", "--bin=watershed", "--profile=dist", "--frozen"])?;
     }
     fs::create_dir_all(&out)?;
     let work = tempfile::tempdir_in(&out)?;

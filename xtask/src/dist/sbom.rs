@@ -13,6 +13,7 @@ pub(super) fn describe(root: &Path) -> anyhow::Result<String> {
     let mut cargo = crate::as_from_a_shell();
     cargo.args([
         "tree",
+        "--package=watershed-cli",
         "--frozen",
         "--edges=normal,no-proc-macro",
         "--prefix=none",
