@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 use datafusion::common::{Result, not_impl_datafusion_err, not_impl_err};
 use datafusion::execution::{FunctionRegistry as _, TaskContext};
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF, WindowUDF};
-use datafusion_proto::physical_plan::PhysicalExtensionCodec;
+use datafusion_proto::physical_plan::{PhysicalExtensionCodec, PhysicalProtoConverterExtension};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -178,7 +178,12 @@ fn require_equal<T: PartialEq>(name: &str, original: &T, decoded: &T) -> Result<
 }
 
 impl PhysicalExtensionCodec for Codec {
-    fn try_encode(&self, node: Plan, bytes: &mut Vec<u8>) -> Result<()> {
+    fn try_encode(
+        &self,
+        node: Plan,
+        bytes: &mut Vec<u8>,
+        _: &dyn PhysicalProtoConverterExtension,
+    ) -> Result<()> {
         let Some(input) = node.downcast_ref::<Input>() else {
             return not_impl_err!("{}", node.name());
         };
@@ -186,7 +191,13 @@ impl PhysicalExtensionCodec for Codec {
         Ok(())
     }
 
-    fn try_decode(&self, bytes: &[u8], _: &[Plan], _: &TaskContext) -> Result<Plan> {
+    fn try_decode(
+        &self,
+        bytes: &[u8],
+        _: &[Plan],
+        _: &TaskContext,
+        _: &dyn PhysicalProtoConverterExtension,
+    ) -> Result<Plan> {
         Ok(Arc::clone(&self.inputs[decode::<usize>(bytes)?]))
     }
 

@@ -20,7 +20,7 @@ pub mod sort;
 use std::sync::Arc;
 
 use datafusion::common::Result;
-use datafusion::common::config::ConfigOptions;
+use datafusion::common::config::{ConfigNonZeroUsize, ConfigOptions};
 use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::ExecutionPlan;
@@ -39,13 +39,14 @@ const BATCH_ROW_BYTES: usize = 4 << 10;
 const PROBE_ROWS: usize = 16_384;
 
 /// Sets the options for a query that spills and may hold `memory_bytes`.
-pub fn configure(options: &mut ConfigOptions, memory_bytes: usize) {
+pub fn configure(options: &mut ConfigOptions, memory_bytes: usize) -> Result<()> {
     let execution = &mut options.execution;
     execution.target_partitions =
         (memory_bytes / THREAD_BYTES_MIN).clamp(1, execution.target_partitions);
-    execution.batch_size =
-        Scope::current().limit_batch_rows((memory_bytes / BATCH_ROW_BYTES).max(1));
+    let rows = Scope::current().limit_batch_rows((memory_bytes / BATCH_ROW_BYTES).max(1));
+    execution.batch_size = ConfigNonZeroUsize::try_new(rows)?;
     execution.skip_partial_aggregation_probe_rows_threshold = PROBE_ROWS;
+    Ok(())
 }
 
 /// The two places of spilling among the physical rules.

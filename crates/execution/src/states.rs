@@ -32,7 +32,7 @@ use datafusion::physical_plan::{
 };
 
 use crate::Optimization;
-use crate::plans::{self, Plan};
+use crate::plans::{self, Plan, with_inputs};
 use crate::runtime::{self, Scope};
 use crate::scan::lake::portable::LakeScan;
 use recipe::{Recipe, Step};
@@ -84,10 +84,10 @@ pub fn apply(plan: Plan, context: &TaskContext, in_use: Option<&InUse>) -> Resul
             inputs.push(Arc::new(CachedStates { gather, properties }));
         }
         if let Some(rest) = rest {
-            inputs.push(Arc::new(partial.clone()).with_new_children(vec![rest])?);
+            inputs.push(with_inputs(Arc::new(partial.clone()), vec![rest])?);
         }
         let all = vec![UnionExec::try_new(inputs)?];
-        Ok(Transformed::yes(node.with_new_children(all)?))
+        Ok(Transformed::yes(with_inputs(node, all)?))
     });
     Ok(changed?.data)
 }
@@ -151,7 +151,7 @@ impl<'a> Split<'a> {
         } else if node.is::<UnionExec>() {
             Some(UnionExec::try_new(rests)?)
         } else {
-            Some(Arc::clone(node).with_new_children(rests)?)
+            Some(with_inputs(Arc::clone(node), rests)?)
         };
         Ok(Self { rest, scans })
     }
@@ -171,6 +171,8 @@ impl DisplayAs for CachedStates {
 }
 
 impl ExecutionPlan for CachedStates {
+    crate::accepts_no_dynamic_filter!();
+
     fn name(&self) -> &'static str {
         "CachedStates"
     }

@@ -4,11 +4,12 @@
 //! engines give a new column the highest id so far plus one. The ids of our later columns therefore
 //! count down from [`FIRST_LATER_ID`]: they are the same in every table, and never taken.
 
+mod arrow_fields;
+
 use std::sync::Arc;
 
-use arrow::datatypes::{Field, SchemaRef};
+use arrow::datatypes::SchemaRef;
 use iceberg::Result;
-use iceberg::arrow::schema_to_arrow_schema;
 use iceberg::spec::{
     NestedField, NestedFieldRef, NullOrder, PrimitiveType, Schema, SortDirection, SortField,
     SortOrder, Transform, Type,
@@ -91,25 +92,23 @@ pub(crate) fn of_file(
         let name = column.name();
         return Err(LakeError::Foreign(format!("column {name} was dropped")));
     }
-    let all = schema_to_arrow_schema(table)?;
-    let ids = table.as_struct().fields().iter().map(|field| field.id);
-    let (ids, fields): (Vec<_>, Vec<_>) = (ids.zip(all.fields()))
-        .filter_map(|(id, field)| {
-            let renamed = |name: &str| Arc::new(Field::clone(field).with_name(name));
-            let field = match (column(id), Column::from_name(field.name())) {
-                (Some(ours), _)
-                    if ours != Column::Timestamp && field.is_nullable() && !wanted(id) =>
-                {
-                    return None;
-                }
-                (Some(ours), named) if named != Some(ours) => renamed(ours.name()),
-                (None, _) if !wanted(id) => return None,
-                (None, Some(taken)) => renamed(&format!("{}_{id}", taken.name())),
-                _ => Arc::clone(field),
-            };
-            Some((id, field))
-        })
-        .unzip();
+    let (mut ids, mut fields) = (Vec::new(), Vec::new());
+    for stored in table.as_struct().fields() {
+        let (id, name) = (stored.id, &stored.name);
+        let name = match (column(id), Column::from_name(name)) {
+            (Some(ours), _) if ours == Column::Timestamp || stored.required || wanted(id) => {
+                ours.name().to_owned()
+            }
+            (None, Some(taken)) if wanted(id) => format!("{}_{id}", taken.name()),
+            (None, None) if wanted(id) => name.clone(),
+            _ => continue,
+        };
+        let field = arrow_fields::of(stored).ok_or_else(|| {
+            LakeError::Foreign(format!("column {name} has the type {}", stored.field_type))
+        })?;
+        ids.push(id);
+        fields.push(field.with_name(name));
+    }
     Ok((ids, Arc::new(arrow::datatypes::Schema::new(fields))))
 }
 

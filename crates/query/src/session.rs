@@ -53,7 +53,7 @@ pub(crate) fn limited(memory_bytes: usize, partitions: usize) -> Result<SessionS
     if scope.is_spilling()
         && let MemoryLimit::Finite(bytes) = pool.memory_limit()
     {
-        spill::configure(config.options_mut(), bytes);
+        spill::configure(config.options_mut(), bytes)?;
     }
     Ok(SessionStateBuilder::new()
         .with_config(config)

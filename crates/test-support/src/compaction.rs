@@ -4,10 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::sync::Arc;
 
-use arrow::array::RecordBatch;
 use arrow::compute::SortOptions;
 use arrow::row::{OwnedRow, RowConverter, SortField};
-use futures::TryStreamExt as _;
 use iceberg::Catalog;
 use iceberg::spec::{PrimitiveType, Type};
 use iceberg::table::Table;
@@ -261,14 +259,7 @@ impl World {
 
 /// Every row of a table with all its columns, sorted.
 pub async fn content(table: &Table) -> Vec<OwnedRow> {
-    let scan = table.scan().select_all().build().expect("a scan");
-    let batches: Vec<RecordBatch> = scan
-        .to_arrow()
-        .await
-        .expect("reads")
-        .try_collect()
-        .await
-        .expect("reads");
+    let batches = crate::iceberg_reader::read(table.scan().select_all()).await;
     let Some(first) = batches.first() else {
         return Vec::new();
     };

@@ -4,6 +4,7 @@
 
 pub mod commit_port;
 pub mod compaction;
+pub mod iceberg_reader;
 pub mod lake;
 pub mod nemesis;
 pub mod node;

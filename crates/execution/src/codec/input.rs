@@ -23,6 +23,8 @@ impl DisplayAs for Input {
 }
 
 impl ExecutionPlan for Input {
+    crate::accepts_no_dynamic_filter!();
+
     fn name(&self) -> &'static str {
         "Input"
     }

@@ -202,10 +202,9 @@ impl GroupsAccumulator for Widened<Box<dyn GroupsAccumulator>> {
         &mut self,
         states: &[ArrayRef],
         groups: &[usize],
-        filter: Option<&BooleanArray>,
         group_count: usize,
     ) -> Result<()> {
-        self.0.merge_batch(states, groups, filter, group_count)
+        self.0.merge_batch(states, groups, group_count)
     }
 
     fn state(&mut self, emit_to: EmitTo) -> Result<Vec<ArrayRef>> {
@@ -218,10 +217,6 @@ impl GroupsAccumulator for Widened<Box<dyn GroupsAccumulator>> {
         filter: Option<&BooleanArray>,
     ) -> Result<Vec<ArrayRef>> {
         self.0.convert_to_state(&widen(values), filter)
-    }
-
-    fn supports_convert_to_state(&self) -> bool {
-        self.0.supports_convert_to_state()
     }
 
     fn evaluate(&mut self, emit_to: EmitTo) -> Result<ArrayRef> {

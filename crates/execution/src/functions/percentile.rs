@@ -109,6 +109,10 @@ fn state(grouped: &Grouped<f64>) -> ArrayRef {
     ))
 }
 
+fn counts(values: &Float64Array, filter: Option<&BooleanArray>, row: usize) -> bool {
+    values.is_valid(row) && filter.is_none_or(|filter| filter.is_valid(row) && filter.value(row))
+}
+
 impl GroupsAccumulator for Values {
     fn update_batch(
         &mut self,
@@ -119,21 +123,11 @@ impl GroupsAccumulator for Values {
     ) -> Result<()> {
         self.arena.grow(total);
         let values = values[0].as_primitive::<Float64Type>();
-        let counts = |row: usize| {
-            values.is_valid(row)
-                && filter.is_none_or(|filter| filter.is_valid(row) && filter.value(row))
-        };
-        let mut rows = groups.iter().enumerate().filter(|(row, _)| counts(*row));
+        let mut rows = (groups.iter().enumerate()).filter(|(row, _)| counts(values, filter, *row));
         rows.try_for_each(|(row, group)| self.arena.push(*group, values.value(row)))
     }
 
-    fn merge_batch(
-        &mut self,
-        states: &[ArrayRef],
-        groups: &[usize],
-        _: Option<&BooleanArray>,
-        total: usize,
-    ) -> Result<()> {
+    fn merge_batch(&mut self, states: &[ArrayRef], groups: &[usize], total: usize) -> Result<()> {
         self.arena.grow(total);
         let Some(lists) = states.first().map(|lists| lists.as_list::<i32>()) else {
             return Ok(());
@@ -160,6 +154,18 @@ impl GroupsAccumulator for Values {
 
     fn state(&mut self, emit: EmitTo) -> Result<Vec<ArrayRef>> {
         Ok(vec![state(&self.arena.take(emit))])
+    }
+
+    fn convert_to_state(
+        &self,
+        values: &[ArrayRef],
+        filter: Option<&BooleanArray>,
+    ) -> Result<Vec<ArrayRef>> {
+        let values = values[0].as_primitive::<Float64Type>();
+        let lists = (0..values.len())
+            .map(|row| Some(counts(values, filter, row).then(|| Some(values.value(row)))));
+        let lists = ListArray::from_iter_primitive::<Float64Type, _, _>(lists);
+        Ok(vec![Arc::new(lists)])
     }
 
     fn size(&self) -> usize {

@@ -40,14 +40,13 @@ impl<G: GroupsAccumulator + Sync + 'static> Accumulator for Single<G> {
 
     fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
         let rows = states.first().map_or(0, |states| states.len());
-        self.0
-            .merge_batch(states, &vec![0; rows], None::<&BooleanArray>, 1)
+        self.0.merge_batch(states, &vec![0; rows], 1)
     }
 }
 
 impl<G: GroupsAccumulator> Single<G> {
     /// The group is there even when no batch came.
     fn none_yet(&mut self) -> Result<()> {
-        self.0.merge_batch(&[], &[], None, 1)
+        self.0.merge_batch(&[], &[], 1)
     }
 }

@@ -30,7 +30,7 @@ use datafusion_distributed::NetworkBoundaryExt as _;
 use futures::{TryStreamExt as _, stream};
 use watershed_memory::Reservation;
 
-use crate::plans::is_join;
+use crate::plans::{is_join, with_inputs};
 use crate::runtime::{Scope, check_cancelled, width};
 use crate::upstream::unions;
 
@@ -88,7 +88,7 @@ fn above(plan: Plan, consumer: Consumer) -> Result<Plan> {
     let input = if children.is_empty() {
         plan
     } else {
-        plan.with_new_children(children)?
+        with_inputs(plan, children)?
     };
     let only_forwards = input.is::<UnionExec>()
         || input.is::<CooperativeExec>()
@@ -154,6 +154,8 @@ impl DisplayAs for Checkpoint {
 }
 
 impl ExecutionPlan for Checkpoint {
+    crate::accepts_no_dynamic_filter!();
+
     fn name(&self) -> &'static str {
         "Checkpoint"
     }

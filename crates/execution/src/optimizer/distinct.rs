@@ -31,6 +31,8 @@ use super::row_hashes::{self, RowHasher};
 use crate::{Optimization, runtime};
 use seen::Seen;
 
+use crate::plans::with_inputs;
+
 type Plan = Arc<dyn ExecutionPlan>;
 
 /// Replaces a grouping without aggregates that feeds an aggregate. It must run before partitions
@@ -50,8 +52,7 @@ impl PhysicalOptimizerRule for SharedDistinct {
                 grouping.group_expr().input_exprs(),
                 grouping.schema(),
             );
-            node.with_new_children(vec![Arc::new(distinct)])
-                .map(Transformed::yes)
+            with_inputs(node, vec![Arc::new(distinct)]).map(Transformed::yes)
         });
         Ok(plan?.data)
     }
@@ -143,6 +144,8 @@ impl DisplayAs for Distinct {
 }
 
 impl ExecutionPlan for Distinct {
+    crate::accepts_no_dynamic_filter!();
+
     fn name(&self) -> &'static str {
         "SharedDistinct"
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
-use datafusion::logical_expr::{Expr, LogicalPlan, Projection, SubqueryAlias, TableScan};
+use datafusion::logical_expr::{Expr, LogicalPlan, Projection, SubqueryAlias, TableScanBuilder};
 use watershed_schema::Column;
 
 type Names = HashSet<String>;
@@ -37,8 +37,8 @@ pub fn of_scan(plan: LogicalPlan) -> Result<LogicalPlan> {
         let fields = scan.projected_schema.fields().iter().enumerate();
         let used = fields.filter(|(_, field)| names.contains(field.name()));
         let used = Some(used.map(|(at, _)| at).collect());
-        TableScan::try_new(scan.table_name, scan.source, used, Vec::new(), scan.fetch)
-            .map(LogicalPlan::TableScan)
+        let scan = TableScanBuilder::from(scan).with_projection(used);
+        scan.build().map(LogicalPlan::TableScan)
     })
 }
 

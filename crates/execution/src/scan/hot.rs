@@ -94,6 +94,8 @@ impl DisplayAs for HotScan {
 }
 
 impl ExecutionPlan for HotScan {
+    crate::accepts_no_dynamic_filter!();
+
     fn name(&self) -> &'static str {
         "HotScan"
     }

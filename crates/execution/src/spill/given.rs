@@ -35,6 +35,8 @@ impl DisplayAs for Given {
 }
 
 impl ExecutionPlan for Given {
+    crate::accepts_no_dynamic_filter!();
+
     fn name(&self) -> &'static str {
         "Given"
     }

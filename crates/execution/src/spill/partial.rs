@@ -18,6 +18,8 @@ use futures::{TryStreamExt as _, stream};
 use super::chunks::{self, Chunks};
 use super::{Plan, given};
 
+use crate::plans::with_inputs;
+
 /// The groups of a chunk may take several times its size, and other operators run meanwhile.
 const CHUNKS_PER_PARTITION: usize = 16;
 
@@ -49,6 +51,8 @@ impl DisplayAs for InChunks {
 }
 
 impl ExecutionPlan for InChunks {
+    crate::accepts_no_dynamic_filter!();
+
     fn name(&self) -> &'static str {
         "InChunks"
     }
@@ -85,7 +89,7 @@ impl ExecutionPlan for InChunks {
             let rows = stream::iter(chunk.into_iter().map(Ok));
             let rows = Box::pin(RecordBatchStreamAdapter::new(input.schema(), rows));
             let input = given::plan(rows, Arc::clone(input.properties()));
-            let plan = Arc::clone(&partial).with_new_children(vec![input]);
+            let plan = with_inputs(Arc::clone(&partial), vec![input]);
             std::future::ready(plan.and_then(|plan| plan.execute(partition, Arc::clone(&context))))
         });
         Ok(Box::pin(RecordBatchStreamAdapter::new(

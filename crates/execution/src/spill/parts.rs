@@ -25,7 +25,7 @@ use super::pieces::Pieces;
 use super::{Plan, given, sort};
 use crate::limits::checkpoint;
 use crate::optimizer::single_phase;
-use crate::plans::unordered;
+use crate::plans::{unordered, with_inputs};
 use split::{Keys, Splitter};
 
 pub(super) fn replace(node: &Plan, threads: usize) -> Result<Option<Plan>> {
@@ -157,7 +157,7 @@ fn for_part(operator: &Plan, part: Vec<Pieces>) -> Result<Plan> {
             input,
         )));
     }
-    Arc::clone(operator).with_new_children(inputs)
+    with_inputs(Arc::clone(operator), inputs)
 }
 
 impl DisplayAs for InParts {
@@ -168,6 +168,8 @@ impl DisplayAs for InParts {
 }
 
 impl ExecutionPlan for InParts {
+    crate::accepts_no_dynamic_filter!();
+
     fn name(&self) -> &'static str {
         "InParts"
     }

@@ -61,6 +61,8 @@ impl DisplayAs for ExternalSort {
 }
 
 impl ExecutionPlan for ExternalSort {
+    crate::accepts_no_dynamic_filter!();
+
     fn name(&self) -> &'static str {
         "ExternalSort"
     }

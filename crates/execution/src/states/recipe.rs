@@ -15,7 +15,6 @@ use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_expr::{
     PhysicalExpr, ScalarFunctionExpr, conjunction_opt, split_conjunction,
 };
-use datafusion::physical_expr_common::physical_expr::is_dynamic_physical_expr;
 use datafusion::physical_plan::ExecutionPlan as _;
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode, PhysicalGroupBy};
 use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
@@ -31,7 +30,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::times::Times;
 use crate::codec::{Codec, encode};
-use crate::plans::Plan;
+use crate::plans::{self, Plan};
 use crate::scan::lake::Scan;
 use crate::scan::lake::portable::{FilePart, LakeScan};
 use crate::scan::predicates::Predicates;
@@ -102,7 +101,7 @@ impl Recipe {
         let conditions = predicate
             .iter()
             .flat_map(split_conjunction)
-            .filter(|one| !(times.take(one) || drops_dynamic && is_dynamic_physical_expr(one)));
+            .filter(|one| !(times.take(one) || drops_dynamic && plans::is_dynamic(one)));
         let projection = source.projection().cloned();
         let mut recipe = Self {
             tenant: scan.tenant.clone(),

@@ -247,7 +247,7 @@ impl FileShape {
             if column != Column::Id || self.has_id_filter {
                 settings = settings
                     .set_column_bloom_filter_fpp(path(column), false_yes)
-                    .set_column_bloom_filter_ndv(path(column), values_max);
+                    .set_column_bloom_filter_max_ndv(path(column), values_max);
             }
         }
         // Records with generated ids follow each other in time, and so do the times in their `data`.

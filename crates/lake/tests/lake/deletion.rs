@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use arrow::array::{Array as _, AsArray as _, StringArray};
-use futures::TryStreamExt as _;
 use iceberg::ErrorKind;
 use iceberg::spec::Operation;
 use iceberg::table::Table;
@@ -23,18 +22,8 @@ type Row = (String, Option<String>, Option<String>, String, i64);
 
 /// Tenant, actor, device, id and hour of every row.
 async fn rows(table: &Table) -> BTreeSet<Row> {
-    let scan = table
-        .scan()
-        .select(["ns", "actor_id", "anonymous_id", "id", "timestamp"])
-        .build()
-        .expect("a scan");
-    let batches: Vec<_> = scan
-        .to_arrow()
-        .await
-        .expect("reads")
-        .try_collect()
-        .await
-        .expect("reads");
+    let columns = ["ns", "actor_id", "anonymous_id", "id", "timestamp"];
+    let batches = watershed_test_support::iceberg_reader::read(table.scan().select(columns)).await;
     let mut found = BTreeSet::new();
     for batch in &batches {
         let texts: Vec<&StringArray> = (0..4)

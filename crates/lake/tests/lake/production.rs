@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use arrow::array::{Array as _, Int32Array, Int64Array};
-use futures::TryStreamExt as _;
 use serde_json::json;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -129,22 +128,9 @@ impl World {
 
 /// Shard and number of every row, in order, read from the Parquet files.
 async fn places(lake: &Lake) -> Vec<(u16, u64)> {
-    let scan = lake
-        .pin()
-        .await
-        .expect("pins")
-        .table
-        .scan()
-        .select(["_shard", "_seq"])
-        .build()
-        .expect("a scan");
-    let batches: Vec<_> = scan
-        .to_arrow()
-        .await
-        .expect("reads")
-        .try_collect()
-        .await
-        .expect("reads");
+    let table = lake.pin().await.expect("pins").table;
+    let batches =
+        watershed_test_support::iceberg_reader::read(table.scan().select(["_shard", "_seq"])).await;
     let mut places = Vec::new();
     for batch in batches {
         let shards = batch

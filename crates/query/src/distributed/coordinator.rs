@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use async_trait::async_trait;
+use datafusion::catalog::Session;
 use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::context::QueryPlanner;
-use datafusion::execution::{
-    SendableRecordBatchStream, SessionState, SessionStateBuilder, TaskContext,
-};
+use datafusion::execution::{SendableRecordBatchStream, SessionStateBuilder, TaskContext};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion_distributed::{
@@ -90,7 +89,7 @@ impl Coordinator {
             is_spilling: Scope::current().is_spilling(),
             is_off: engine.switches.is_off,
             partitions: options.target_partitions,
-            batch_rows: options.batch_size,
+            batch_rows: options.batch_size.get(),
             time_zone: options.time_zone.clone(),
             reads_lake: !stages.tables.is_empty(),
             reads_hot: stages
@@ -299,7 +298,7 @@ struct Planned(Plan);
 
 #[async_trait]
 impl QueryPlanner for Planned {
-    async fn create_physical_plan(&self, _: &LogicalPlan, _: &SessionState) -> Result<Plan> {
+    async fn create_physical_plan(&self, _: &LogicalPlan, _: &dyn Session) -> Result<Plan> {
         Ok(Arc::clone(&self.0))
     }
 }

@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use datafusion::common::{Result, exec_datafusion_err, internal_err};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
-use datafusion_proto::physical_plan::PhysicalExtensionCodec;
+use datafusion_proto::physical_plan::{PhysicalExtensionCodec, PhysicalProtoConverterExtension};
 
 use crate::plans::Plan;
 
@@ -51,6 +51,8 @@ impl DisplayAs for Fragment {
 }
 
 impl ExecutionPlan for Fragment {
+    watershed_execution::accepts_no_dynamic_filter!();
+
     fn name(&self) -> &'static str {
         "Fragment"
     }
@@ -85,7 +87,12 @@ impl ExecutionPlan for Fragment {
 pub(super) struct FragmentCodec(pub(super) Option<Weak<dyn Host>>);
 
 impl PhysicalExtensionCodec for FragmentCodec {
-    fn try_encode(&self, node: Plan, bytes: &mut Vec<u8>) -> Result<()> {
+    fn try_encode(
+        &self,
+        node: Plan,
+        bytes: &mut Vec<u8>,
+        _: &dyn PhysicalProtoConverterExtension,
+    ) -> Result<()> {
         let Some(Fragment {
             body: Body::Encoded(stage),
             ..
@@ -97,7 +104,13 @@ impl PhysicalExtensionCodec for FragmentCodec {
         Ok(())
     }
 
-    fn try_decode(&self, bytes: &[u8], inputs: &[Plan], context: &TaskContext) -> Result<Plan> {
+    fn try_decode(
+        &self,
+        bytes: &[u8],
+        inputs: &[Plan],
+        context: &TaskContext,
+        _: &dyn PhysicalProtoConverterExtension,
+    ) -> Result<Plan> {
         let Some(host) = &self.0 else {
             return internal_err!("only workers decode stages");
         };

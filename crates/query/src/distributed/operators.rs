@@ -33,7 +33,7 @@ use crate::codec::Codec;
 use crate::codec::Input;
 use crate::optimizer::distinct::Distinct;
 use crate::optimizer::single_phase::by_hash::{self, AggregateByHash};
-use crate::plans::Plan;
+use crate::plans::{Plan, with_inputs};
 use crate::scan::hot::{self, HotScan};
 use crate::scan::lake::{self, portable::LakeScan};
 use crate::scan::predicates::Predicates;
@@ -198,7 +198,7 @@ impl Operators {
         };
         let inputs = node.children().into_iter().enumerate().map(input).collect();
         Ok(
-            PhysicalPlanNode::try_from_physical_plan(node.with_new_children(inputs)?, &self.codec)?
+            PhysicalPlanNode::try_from_physical_plan(with_inputs(node, inputs)?, &self.codec)?
                 .encode_to_vec(),
         )
     }

@@ -19,7 +19,7 @@ use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::sorts::sort_preserving_merge::SortPreservingMergeExec;
 use datafusion::physical_plan::{
     Distribution, ExecutionPlanProperties as _, Partitioning, PlanProperties, displayable,
-    with_new_children_if_necessary,
+    replace_children_if_necessary,
 };
 use datafusion_distributed::{NetworkBoundaryExt as _, NetworkCoalesceExec, NetworkShuffleExec};
 use watershed_lake::Pinned;
@@ -33,7 +33,7 @@ use crate::codec::Input;
 use crate::codec::encode;
 use crate::optimizer::distinct::Distinct;
 use crate::persons::Links;
-use crate::plans::{self, Plan};
+use crate::plans::{self, Plan, with_inputs};
 use crate::runtime::check_cancelled;
 use crate::session::Executable;
 use crate::spill::parts::InParts;
@@ -169,7 +169,8 @@ fn works_by_partition(node: &Plan) -> bool {
     }
     // A single partition satisfies any requirement, but only on a single node.
     let mut inputs = node
-        .required_input_distribution()
+        .input_distribution_requirements()
+        .into_per_child()
         .into_iter()
         .zip(node.children());
     node.fetch().is_none()
@@ -177,9 +178,7 @@ fn works_by_partition(node: &Plan) -> bool {
         && inputs.all(|(required, input)| match required {
             Distribution::UnspecifiedDistribution => true,
             Distribution::SinglePartition => false,
-            Distribution::HashPartitioned(_) => {
-                matches!(input.output_partitioning(), Partitioning::Hash(_, 2..))
-            }
+            _ => matches!(input.output_partitioning(), Partitioning::Hash(_, 2..)),
         })
 }
 
@@ -206,7 +205,7 @@ fn without_null_keys(node: &Plan, side: usize, input: &Plan) -> Result<Plan> {
         FilterExec::try_new(condition, Arc::clone(rows)).map(|it| Arc::new(it) as Plan)
     };
     match input.downcast_ref::<RepartitionExec>() {
-        Some(exchange) => Arc::clone(input).with_new_children(vec![filtered(exchange.input())?]),
+        Some(exchange) => with_inputs(Arc::clone(input), vec![filtered(exchange.input())?]),
         None => filtered(input),
     }
 }
@@ -227,7 +226,7 @@ impl Cutter {
                 },
             );
         }
-        with_new_children_if_necessary(node, inputs)
+        replace_children_if_necessary(node, inputs)
     }
 
     /// The partitions of a subtree from all workers, if it can run there.

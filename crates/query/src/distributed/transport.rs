@@ -13,8 +13,8 @@ use datafusion::prelude::SessionConfig;
 use datafusion_distributed::grpc::{BoxCloneSyncChannel, create_worker_client};
 use datafusion_distributed::{
     ChannelResolver, CoordinatorToWorkerMsg, DistributedConfig, DistributedExt as _,
-    ExecuteTaskRequest, GetWorkerInfoRequest, GetWorkerInfoResponse, Worker, WorkerChannel,
-    WorkerToCoordinatorMsg,
+    ExecuteTaskRequest, GetWorkerInfoRequest, GetWorkerInfoResponse, SetPlanRequest, Worker,
+    WorkerChannel, WorkerToCoordinatorMsg,
 };
 use futures::stream::BoxStream;
 use hyper::HeaderMap;
@@ -193,7 +193,7 @@ impl WorkerChannel for ByPartition {
                 task_key: request.task_key,
                 target_partition_start: partition,
                 target_partition_end: partition + 1,
-                producer_head_spec: request.producer_head_spec.clone(),
+                producer_head: request.producer_head.clone(),
             };
             streams.extend(
                 self.0
@@ -207,9 +207,14 @@ impl WorkerChannel for ByPartition {
     async fn coordinator_channel(
         &mut self,
         headers: HeaderMap,
+        plan: SetPlanRequest,
         messages: BoxStream<'static, CoordinatorToWorkerMsg>,
+        metrics: ExecutionPlanMetricsSet,
+        context: &Arc<TaskContext>,
     ) -> Result<BoxStream<'static, Result<WorkerToCoordinatorMsg>>> {
-        self.0.coordinator_channel(headers, messages).await
+        self.0
+            .coordinator_channel(headers, plan, messages, metrics, context)
+            .await
     }
 
     async fn get_worker_info(

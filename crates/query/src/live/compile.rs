@@ -9,6 +9,7 @@ use arrow::row::{RowConverter, SortField};
 use datafusion::common::DFSchema;
 use datafusion::datasource::empty::EmptyTable;
 use datafusion::error::DataFusionError;
+use datafusion::logical_expr::physical_planning_context::PhysicalPlanningContext;
 use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan, Projection};
 use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::aggregate::{LoweredAggregate, LoweredAggregateBuilder};
@@ -279,8 +280,8 @@ impl Parts<'_> {
 
     fn lowered(&self, expr: &Expr, row: &DFSchema) -> Result<LoweredAggregate, QueryError> {
         let state = self.session.state();
-        let builder =
-            LoweredAggregateBuilder::new(expr, row, row.as_arrow(), state.execution_props());
+        let (properties, context) = (state.execution_props(), PhysicalPlanningContext::default());
+        let builder = LoweredAggregateBuilder::new(expr, row, row.as_arrow(), properties, &context);
         let lowered = builder
             .build()
             .map_err(|error| condition::located(&error))?;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use datafusion::common::Result;
+use datafusion::common::config::ConfigNonZeroUsize;
 use datafusion::execution::{SendableRecordBatchStream, SessionState, TaskContext};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
@@ -57,11 +58,12 @@ impl Planner {
         let optimize = || state.optimize(&unused_columns::of_scan(plan)?);
         let plan = threads::compute(is_large, || scope.while_folding(optimize))?;
         let options = state.config_mut().options_mut();
-        options.execution.batch_size = scope.limit_batch_rows(batch_size::of(&plan)?);
+        let batch_rows = scope.limit_batch_rows(batch_size::of(&plan)?);
+        options.execution.batch_size = ConfigNonZeroUsize::try_new(batch_rows)?;
         // A round-robin queue grows while one thread is slow, and a few batches of very wide rows would
         // exceed the query's memory, as would any queue of a query that spills.
         options.optimizer.enable_round_robin_repartition =
-            options.execution.batch_size >= batch_size::WIDE_ROWS && !scope.is_spilling();
+            batch_rows >= batch_size::WIDE_ROWS && !scope.is_spilling();
         options.optimizer.enable_topk_aggregation = top_groups::is_allowed(&plan)?;
         Ok((
             Self {

@@ -11,7 +11,7 @@ use datafusion::common::{Result, internal_err};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::optimizer::{Optimizer, OptimizerConfig, OptimizerRule};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
-use datafusion::physical_optimizer::enforce_distribution::EnforceDistribution;
+use datafusion::physical_optimizer::ensure_requirements::EnsureRequirements;
 use datafusion::physical_optimizer::filter_pushdown::FilterPushdown;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
 use datafusion::physical_optimizer::output_requirements::OutputRequirements;
@@ -58,7 +58,7 @@ pub(super) fn physical() -> Result<Vec<PhysicalRule>> {
         return spilling();
     }
     let mut rules = common()?;
-    replace(&mut rules, &EnforceDistribution::new(), |rule| {
+    replace(&mut rules, &EnsureRequirements::new(), |rule| {
         vec![Arc::new(SharedDistinct), Arc::new(IntoScans), rule]
     })?;
     Ok(rules)
@@ -67,7 +67,7 @@ pub(super) fn physical() -> Result<Vec<PhysicalRule>> {
 /// The physical rules for a plan that does not fit into memory.
 fn spilling() -> Result<Vec<PhysicalRule>> {
     let mut rules = common()?;
-    replace(&mut rules, &EnforceDistribution::new(), |rule| {
+    replace(&mut rules, &EnsureRequirements::new(), |rule| {
         vec![Arc::new(IntoScans), Arc::new(Spill::Keys), rule]
     })?;
     rules.push(Arc::new(Spill::Chunks));

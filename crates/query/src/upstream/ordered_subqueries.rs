@@ -11,6 +11,8 @@ use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 
+use crate::plans::with_inputs;
+
 /// Applies the rule `OutputRequirements` to the statement itself first.
 #[derive(Debug)]
 pub(crate) struct BesideSubqueries(pub(crate) Arc<dyn PhysicalOptimizerRule + Send + Sync>);
@@ -24,7 +26,7 @@ impl PhysicalOptimizerRule for BesideSubqueries {
         if plan.is::<ScalarSubqueryExec>() {
             let mut inputs = Vec::from_iter(plan.children().into_iter().cloned());
             inputs[0] = self.0.optimize(Arc::clone(&inputs[0]), options)?;
-            plan = plan.with_new_children(inputs)?;
+            plan = with_inputs(plan, inputs)?;
         }
         self.0.optimize(plan, options)
     }

@@ -121,13 +121,7 @@ impl GroupsAccumulator for CohortGroups {
         Ok(())
     }
 
-    fn merge_batch(
-        &mut self,
-        values: &[ArrayRef],
-        groups: &[usize],
-        _: Option<&BooleanArray>,
-        total: usize,
-    ) -> Result<()> {
+    fn merge_batch(&mut self, values: &[ArrayRef], groups: &[usize], total: usize) -> Result<()> {
         self.grow(total);
         let [anchors, activity] = values else {
             return Ok(());
@@ -200,10 +194,6 @@ impl GroupsAccumulator for CohortGroups {
         let mut alone = Self::new(self.rule, self.first);
         alone.update_batch(values, &(0..rows).collect::<Vec<_>>(), filter, rows)?;
         alone.state(EmitTo::All)
-    }
-
-    fn supports_convert_to_state(&self) -> bool {
-        true
     }
 
     fn size(&self) -> usize {

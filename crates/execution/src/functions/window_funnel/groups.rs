@@ -215,13 +215,7 @@ impl GroupsAccumulator for FunnelGroups {
             .try_for_each(|(group, entry)| self.arena.push(group, entry))
     }
 
-    fn merge_batch(
-        &mut self,
-        values: &[ArrayRef],
-        groups: &[usize],
-        _: Option<&BooleanArray>,
-        total: usize,
-    ) -> Result<()> {
+    fn merge_batch(&mut self, values: &[ArrayRef], groups: &[usize], total: usize) -> Result<()> {
         self.arena.grow(total);
         let Some(times) = values.first().map(|times| times.as_list::<i32>()) else {
             return Ok(());
@@ -298,10 +292,6 @@ impl GroupsAccumulator for FunnelGroups {
         }
         let grouped = alone.arena.take(EmitTo::All);
         Ok(alone.state_of(&grouped))
-    }
-
-    fn supports_convert_to_state(&self) -> bool {
-        true
     }
 
     fn size(&self) -> usize {

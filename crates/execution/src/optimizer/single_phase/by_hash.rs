@@ -54,6 +54,8 @@ impl DisplayAs for AggregateByHash {
 }
 
 impl ExecutionPlan for AggregateByHash {
+    crate::accepts_no_dynamic_filter!();
+
     fn name(&self) -> &'static str {
         "AggregateByHash"
     }

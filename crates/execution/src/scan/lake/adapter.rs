@@ -19,15 +19,15 @@ use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr_adapter::{
     DefaultPhysicalExprAdapter, PhysicalExprAdapter, PhysicalExprAdapterFactory,
 };
-use datafusion::physical_expr_common::physical_expr::{is_dynamic_physical_expr, is_volatile};
+use datafusion::physical_expr_common::physical_expr::is_volatile;
 use datafusion::physical_plan::PhysicalExpr;
 use parking_lot::Mutex;
 use watershed_lake::ONLY_VALUE_KEY;
 
 use super::used_values::UsedValues;
 use super::{buckets, derived, repeated};
-use crate::Optimization;
 use crate::runtime::{self, width};
+use crate::{Optimization, plans};
 
 const RESULT_BYTES_MAX: usize = 256;
 /// Files of points are sorted by these, so the bounds of their pages exclude most values.
@@ -133,7 +133,7 @@ impl Adapter {
         if !is_dictionary
             || is_plain(expr)
             || is_volatile(expr)
-            || is_dynamic_physical_expr(expr)
+            || plans::is_dynamic(expr)
             || !runtime::applies(Optimization::Dictionaries)
         {
             return Ok(None);

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use arrow::array::AsArray as _;
 use arrow::datatypes::TimestampMicrosecondType;
-use futures::TryStreamExt as _;
 use watershed_lake::storage::Files;
 use watershed_lake::{
     CompactionLimits, DeleteFilter, FileFilter, FileInfo, Lake, Partitioning, Rows, ShardRows,
@@ -175,10 +174,9 @@ impl Model {
 /// The id and time of every row, in order.
 pub(super) async fn stored(lake: &Lake) -> Vec<(u64, i64)> {
     let table = lake.pin().await.expect("pins").table;
-    let scan = table.scan().select(["id", "timestamp"]).build();
-    let mut batches = scan.expect("a scan").to_arrow().await.expect("reads");
+    let scan = table.scan().select(["id", "timestamp"]);
     let mut rows = Vec::new();
-    while let Some(batch) = batches.try_next().await.expect("reads") {
+    for batch in watershed_test_support::iceberg_reader::read(scan).await {
         let ids = batch.column(0).as_string::<i32>().iter().flatten();
         let times = batch.column(1).as_primitive::<TimestampMicrosecondType>();
         let ids = ids.map(|id| id.parse::<u64>().expect("a number"));

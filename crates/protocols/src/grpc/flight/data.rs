@@ -4,7 +4,7 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
 use arrow::error::ArrowError;
 use arrow::ipc::writer::{
-    CompressionContext, DictionaryTracker, EncodedData, IpcDataGenerator, IpcWriteOptions,
+    DictionaryTracker, EncodedData, IpcDataGenerator, IpcWriteContext, IpcWriteOptions,
 };
 use arrow_flight::{FlightData, IpcMessage, SchemaAsIpc};
 use bytes::Bytes;
@@ -73,7 +73,7 @@ impl Encoder for Messages {
             batch,
             &mut self.dictionaries,
             &IpcWriteOptions::default(),
-            &mut CompressionContext::default(),
+            &mut IpcWriteContext::default(),
         )?;
         Ok(delimited(dictionaries.into_iter().chain([rows])))
     }
