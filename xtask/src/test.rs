@@ -21,6 +21,16 @@ use prerequisites::Missing;
 
 /// Most tests wait for timers and elections more than they compute.
 const TESTS_PER_CORE: usize = 2;
+/// The examples that tests run. `--all` and `--ci` also build the others, and the benchmarks.
+const EXAMPLES: [&str; 7] = [
+    "manage",
+    "publish",
+    "query",
+    "service",
+    "subscribe",
+    "trace",
+    "write_path",
+];
 
 #[derive(Default, Clone, Copy)]
 pub(crate) struct Options {
@@ -87,15 +97,12 @@ fn install_and_build(
     std::thread::scope(|scope| {
         let installing = scope.spawn(|| prepare::prepare(root, options.all));
         // Together: tests have features of their own, so dependencies would otherwise be built twice.
-        let build = [
-            "build",
-            "--bins",
-            "--tests",
-            "--examples",
-            "--bench=*",
-            "--workspace",
-            "--timings",
-        ];
+        let mut build = vec!["build", "--workspace", "--timings", "--bins", "--tests"];
+        if options.all || options.ci {
+            build.extend(["--examples", "--bench=*"]);
+        } else {
+            build.extend(EXAMPLES.iter().flat_map(|name| ["--example", name]));
+        }
         steps.run("build", || cargo(&build))?;
         steps.run("test clients, after the build", || {
             installing
@@ -150,7 +157,8 @@ fn nextest(root: &Path, action: &str, options: Options) -> anyhow::Result<Comman
     let mut nextest = crate::as_from_a_shell();
     nextest
         .args(["nextest", action, "--profile", profile])
-        .arg("--workspace")
+        // Without `--tests`, Cargo builds all examples.
+        .args(["--workspace", "--tests"])
         .env("PATH", path)
         .env("TEST_RELEASES", releases::folder(root)?)
         .current_dir(root);
