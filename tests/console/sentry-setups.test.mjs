@@ -25,7 +25,7 @@ const messages = async (service) =>
 const node = (words, env) => run(process.execPath, words, { env: { NODE_PATH: SENTRY, ...env } });
 /** @param {string} environment @param {string[]} words @param {Record<string, string>} env */
 const python = (environment, words, env = {}) =>
-  run(join(TARGET, "foreign", environment, "bin/python"), ["-B", ...words], { env });
+  run(join(TARGET, "foreign", environment, "bin/python"), words, { env });
 /** @param {string} name */
 const foreign = (name) => join(ROOT, "tests/foreign", name);
 

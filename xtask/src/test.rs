@@ -161,6 +161,9 @@ fn nextest(root: &Path, action: &str, options: Options) -> anyhow::Result<Comman
         .args(["--workspace", "--tests"])
         .env("PATH", path)
         .env("TEST_RELEASES", releases::folder(root)?)
+        // Python would otherwise compile its libraries at every start, and spin a thread on each core.
+        .env_remove("PYTHONDONTWRITEBYTECODE")
+        .env("OPENBLAS_NUM_THREADS", "1")
         .current_dir(root);
     Ok(nextest)
 }
