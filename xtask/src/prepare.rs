@@ -85,7 +85,16 @@ pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
     if !nextest.status.success() {
         build_nextest(&folder.join("nextest"))?;
     }
+    // The installed files are copies or hard links.
+    if downloads().exists() {
+        fs::remove_dir_all(downloads())?;
+    }
     Ok(())
+}
+
+/// The caches and logs of package managers, until all is installed.
+fn downloads() -> PathBuf {
+    target(&crate::root()).join("downloads")
 }
 
 pub(crate) fn target(root: &Path) -> PathBuf {
@@ -118,10 +127,7 @@ fn environment(pins: &Path, folder: &Path) -> anyhow::Result<()> {
 
 /// A package manager whose caches and logs stay in the target folder.
 fn installer(program: impl AsRef<OsStr>) -> Command {
-    let (mut command, cache) = (
-        Command::new(program),
-        target(&crate::root()).join("downloads"),
-    );
+    let (mut command, cache) = (Command::new(program), downloads());
     command
         .env("XDG_CACHE_HOME", &cache)
         .env("npm_config_cache", cache.join("npm"))
@@ -131,10 +137,7 @@ fn installer(program: impl AsRef<OsStr>) -> Command {
 
 /// The same for micromamba, which writes to the home folder whatever its settings.
 fn conda(program: impl AsRef<OsStr>) -> Command {
-    let (mut command, home) = (
-        Command::new(program),
-        target(&crate::root()).join("downloads"),
-    );
+    let (mut command, home) = (Command::new(program), downloads());
     let settings = std::env::home_dir().map(|own| own.join(".condarc"));
     command
         .envs(
