@@ -26,6 +26,7 @@ use crate::limits::bounded::Bounded;
 use crate::limits::bounded::window::OverWindow;
 use crate::persons::{HasPerson, Keys, LatestTraits, Links, PersonOf, latest_traits};
 use crate::plans::Plan;
+use crate::upstream::aggregate_shortcuts::Plain;
 use crate::upstream::window_frames::OverFrame;
 
 pub use input::Input;
@@ -58,6 +59,7 @@ enum Aggregate {
     Cohort(CohortRule),
     Percentile(f64),
     LatestTraits(Keys),
+    Plain(Box<Self>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -130,6 +132,7 @@ impl Codec {
             Aggregate::OverWindow(inner) => {
                 Arc::new(OverWindow(self.aggregate(name, *inner)?).into())
             }
+            Aggregate::Plain(inner) => Arc::new(Plain(self.aggregate(name, *inner)?).into()),
             Aggregate::CheckedSum => Arc::clone(&CHECKED_SUM),
             Aggregate::Funnel { rules, is_split } => {
                 Arc::new(WindowFunnel::attempt(rules, is_split).into())
@@ -146,6 +149,8 @@ impl Aggregate {
         let inner = function.inner();
         if let Some(OverWindow(function)) = inner.downcast_ref() {
             Self::OverWindow(Box::new(Self::of(function)))
+        } else if let Some(Plain(function)) = inner.downcast_ref() {
+            Self::Plain(Box::new(Self::of(function)))
         } else if let Some(&WindowFunnel {
             form: Form::Attempt { rules, is_split },
             ..

@@ -54,7 +54,7 @@ pub(crate) fn is_dynamic(expr: &Arc<dyn PhysicalExpr>) -> bool {
     DynamicFilterTracking::classify(expr).contains_dynamic_filter()
 }
 
-pub(crate) fn is_union(node: &dyn ExecutionPlan) -> bool {
+fn is_union(node: &dyn ExecutionPlan) -> bool {
     node.is::<UnionExec>() || node.is::<InterleaveExec>()
 }
 

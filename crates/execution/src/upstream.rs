@@ -1,4 +1,4 @@
 //! Corrections of defects in DataFusion that work on rows. The others are in `query::upstream`.
 
-pub(crate) mod unions;
+pub mod aggregate_shortcuts;
 pub mod window_frames;

@@ -16,7 +16,7 @@ use datafusion::prelude::{SessionConfig, SessionContext};
 use crate::runtime::pool::QueryPool;
 use crate::runtime::{BATCH_ROWS_MAX, Scope};
 use crate::upstream::unique_keys::ForgetWrongKeys;
-use crate::upstream::{aggregate_filters, aggregate_schema, join_keys};
+use crate::upstream::{aggregate_filters, aggregate_schema, struct_fields};
 use crate::{functions, spill};
 
 pub(crate) use analyzer::rewrite_expressions;
@@ -49,7 +49,7 @@ pub(crate) fn limited(memory_bytes: usize, partitions: usize) -> Result<SessionS
         .with_information_schema(false);
     aggregate_filters::correct(config.options_mut());
     aggregate_schema::correct(config.options_mut());
-    join_keys::correct(config.options_mut());
+    struct_fields::correct(config.options_mut());
     if scope.is_spilling()
         && let MemoryLimit::Finite(bytes) = pool.memory_limit()
     {

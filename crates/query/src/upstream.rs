@@ -4,24 +4,35 @@
 //! the file: the cases in `tests/sql` keep checking the results.
 
 pub(crate) mod aggregate_filters;
+pub(crate) mod aggregate_orders;
 pub(crate) mod aggregate_schema;
 pub(crate) mod aggregate_statistics;
+pub(crate) mod arithmetic;
 pub(crate) mod case_branches;
+pub(crate) mod constant_keys;
+pub(crate) mod correlated;
 pub(crate) mod distinct_from;
+pub(crate) mod distinct_limits;
+pub(crate) mod empty_subqueries;
+pub(crate) mod equal_projections;
+pub(crate) mod ignored_arguments;
 pub(crate) mod in_elements;
 pub(crate) mod in_lists;
 pub(crate) mod in_subqueries;
 pub(crate) mod join_filters;
-pub(crate) mod join_keys;
+pub(crate) mod lossy_casts;
 pub(crate) mod multisets;
+pub(crate) mod named_windows;
+pub(crate) mod offsets;
 pub(crate) mod order_by_position;
-pub(crate) mod ordered_subqueries;
+pub(crate) mod percentile_groups;
 pub(crate) mod regexes;
 pub(crate) mod similar_to;
+pub(crate) mod struct_fields;
 pub(crate) mod top_groups;
 pub(crate) mod unique_keys;
 
-pub(crate) use watershed_execution::upstream::window_frames;
+pub(crate) use watershed_execution::upstream::{aggregate_shortcuts, window_frames};
 
 #[cfg(test)]
 mod tests;

@@ -25,9 +25,9 @@ static SIGNATURE: LazyLock<Signature> =
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub enum Internal {
-    /// Its argument, which the optimizer cannot combine with the expression around it.
+    /// Its first argument, which the optimizer cannot combine with the expression around it.
     Opaque,
-    /// Its argument as an array, even if it is the same in all rows of a batch.
+    /// Its first argument as an array, even if it is the same in all rows of a batch.
     PerRow,
     /// Its argument, the result of `||`, whose size is to be checked.
     Concatenation,
@@ -51,6 +51,8 @@ pub enum Internal {
     Contains,
     /// Its argument, whose bytes count as work. A condition can be interrupted there.
     Counted,
+    /// Like `Opaque`, but nullable and with a name of its own.
+    Unknown,
 }
 
 mod by_name {
@@ -81,6 +83,7 @@ impl ScalarUDFImpl for Internal {
     fn name(&self) -> &'static str {
         match self {
             Self::Opaque => "opaque",
+            Self::Unknown => "unknown",
             Self::PerRow => "per_row",
             Self::Counted => "counted",
             Self::Concatenation => "concatenation",
@@ -106,7 +109,7 @@ impl ScalarUDFImpl for Internal {
             ),
             Self::Contains => format!("{} ILIKE {}", args[0].schema_name(), args[1].schema_name()),
             // As join keys, these are projected next to their argument.
-            Self::Canonical | Self::IntervalLength | Self::Number => {
+            Self::Canonical | Self::IntervalLength | Self::Number | Self::Unknown => {
                 format!("{}({})", self.name(), args[0].schema_name())
             }
             _ => args[0].schema_name().to_string(),
@@ -129,7 +132,7 @@ impl ScalarUDFImpl for Internal {
 
     fn return_field_from_args(&self, args: ReturnFieldArgs) -> Result<FieldRef> {
         let data_type = self.return_type(std::slice::from_ref(args.arg_fields[0].data_type()))?;
-        let is_nullable = matches!(self, Self::Finite | Self::Number)
+        let is_nullable = matches!(self, Self::Finite | Self::Number | Self::Unknown)
             || args.arg_fields.iter().any(|field| field.is_nullable());
         Ok(Arc::new(Field::new(self.name(), data_type, is_nullable)))
     }
@@ -137,7 +140,7 @@ impl ScalarUDFImpl for Internal {
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let first = &call.args[0];
         match self {
-            Self::Opaque | Self::Concatenation => Ok(first.clone()),
+            Self::Opaque | Self::Unknown | Self::Concatenation => Ok(first.clone()),
             Self::PerRow => Ok(first.to_array(call.number_rows)?.into()),
             Self::Counted => {
                 check_cancelled()?;

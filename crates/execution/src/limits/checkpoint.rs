@@ -32,7 +32,6 @@ use watershed_memory::Reservation;
 
 use crate::plans::{is_join, with_inputs};
 use crate::runtime::{Scope, check_cancelled, width};
-use crate::upstream::unions;
 
 /// The time after which a task lets other tasks run.
 const TIME_SLICE: Duration = Duration::from_millis(10);
@@ -93,7 +92,7 @@ fn above(plan: Plan, consumer: Consumer) -> Result<Plan> {
     let only_forwards = input.is::<UnionExec>()
         || input.is::<CooperativeExec>()
         || input.is::<CoalescePartitionsExec>();
-    if only_forwards && matches!(consumer, Consumer::Passes) && !unions::is_uneven(input.as_ref()) {
+    if only_forwards && matches!(consumer, Consumer::Passes) {
         return Ok(input);
     }
     Ok(Arc::new(Checkpoint { input, consumer }))
@@ -186,10 +185,7 @@ impl ExecutionPlan for Checkpoint {
             matches!(self.consumer, Consumer::Buffers { .. }) && scope.can_still_spill();
         let operator =
             can_spill.then(|| MemoryConsumer::new("window").register(context.memory_pool()));
-        let mut input = self.input.execute(partition, context)?;
-        if unions::is_uneven(self.input.as_ref()) {
-            input = unions::relabel(input, self.schema());
-        }
+        let input = self.input.execute(partition, context)?;
         let batches = Batches {
             batch_rows,
             input,

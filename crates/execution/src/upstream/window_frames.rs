@@ -1,7 +1,7 @@
-//! Aggregates over the window frames for which DataFusion keeps values that have left the frame.
+//! Aggregates over the window frames that DataFusion gets wrong.
 //!
-//! That happens to every aggregate after an empty `RANGE` frame (apache/datafusion#24184), and to
-//! `min` and a filtered `max` in a frame without values (apache/datafusion#23872).
+//! It ends a `RANGE` frame of `n PRECEDING` with the batch if the key is NULL
+//! (apache/datafusion#25860), and `bit_xor` is 0 once its values have left the frame (#26485).
 
 use std::ops::Range;
 use std::sync::{Arc, LazyLock};
@@ -9,12 +9,12 @@ use std::sync::{Arc, LazyLock};
 use arrow::array::{ArrayRef, AsArray as _};
 use arrow::compute::filter;
 use arrow::datatypes::{FieldRef, Schema};
-use datafusion::common::{Result, ScalarValue};
+use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::expr::NullTreatment;
 use datafusion::logical_expr::function::{PartitionEvaluatorArgs, WindowUDFFieldArgs};
 use datafusion::logical_expr::{
-    Accumulator, AggregateUDF, Expr, PartitionEvaluator, Signature, Volatility, WindowFrameBound,
-    WindowFrameUnits, WindowFunctionDefinition, WindowUDFImpl, lit,
+    Accumulator, AggregateUDF, Expr, ExprSchemable as _, PartitionEvaluator, Signature, Volatility,
+    WindowFrameBound, WindowFrameUnits, WindowFunctionDefinition, WindowUDFImpl, lit,
 };
 use datafusion::physical_expr::aggregate::{AggregateExprBuilder, AggregateFunctionExpr};
 use datafusion::physical_expr::expressions::{Column, Literal};
@@ -25,8 +25,7 @@ static SIGNATURE: LazyLock<Signature> =
     LazyLock::new(|| Signature::variadic_any(Volatility::Immutable));
 
 /// Replaces such an aggregate by a window function, whose last argument is the `FILTER`.
-pub fn correct(expr: &mut Expr) {
-    use WindowFrameBound::{Following, Preceding};
+pub fn correct(expr: &mut Expr, schema: &DFSchema) {
     let Expr::WindowFunction(call) = expr else {
         return;
     };
@@ -36,17 +35,10 @@ pub fn correct(expr: &mut Expr) {
     };
     let frame = &params.window_frame;
     let is_sliding = !frame.start_bound.is_unbounded();
-    let may_be_empty = is_sliding
-        && frame.units == WindowFrameUnits::Range
-        && matches!(
-            (&frame.start_bound, &frame.end_bound),
-            (Preceding(_), Preceding(_)) | (Following(_), Following(_))
-        );
-    let is_affected =
-        function.name() == "min" || (function.name() == "max" && params.filter.is_some());
-    // The optimizer may reverse the order, which makes a growing frame a sliding one.
-    let is_moving = is_sliding || !frame.end_bound.is_unbounded();
-    if may_be_empty || (is_affected && is_moving) {
+    let may_end_early = frame.units == WindowFrameUnits::Range
+        && matches!(frame.end_bound, WindowFrameBound::Preceding(_))
+        && (params.order_by.iter()).any(|key| key.expr.nullable(schema).unwrap_or(true));
+    if may_end_early || (is_sliding && function.name() == "bit_xor") {
         let over_frame = OverFrame {
             function: Arc::clone(function),
             is_sliding,
@@ -189,7 +181,7 @@ impl PartitionEvaluator for Evaluator {
             held.values -= values(&removed);
         }
         held.rows.clone_from(frame);
-        let result = if held.values == 0 && matches!(self.aggregate.fun().name(), "min" | "max") {
+        let result = if held.values == 0 && self.aggregate.fun().name() == "bit_xor" {
             self.of_no_rows()
         } else {
             held.accumulator.evaluate()

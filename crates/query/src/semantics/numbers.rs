@@ -81,6 +81,9 @@ pub(crate) fn correct(expr: &mut Expr, schema: &DFSchema) -> Result<()> {
         Expr::AggregateFunction(call) => {
             let params = &mut call.params;
             correct_aggregate(&mut call.func, &mut params.args, schema);
+            for key in params.order_by.iter_mut().rev().skip(1) {
+                canonicalize(&mut key.expr, schema);
+            }
             if params.distinct && params.order_by.is_empty() {
                 for value in params
                     .args

@@ -18,8 +18,9 @@ use crate::optimizer::substring;
 use crate::runtime::check_cancelled;
 use crate::semantics::{ids, numbers, text_numbers, times, zones};
 use crate::upstream::{
-    case_branches, in_elements, in_lists, in_subqueries, multisets, regexes, similar_to,
-    window_frames,
+    aggregate_orders, aggregate_shortcuts, arithmetic, case_branches, correlated, empty_subqueries,
+    equal_projections, ignored_arguments, in_elements, in_lists, in_subqueries, lossy_casts,
+    multisets, offsets, regexes, similar_to, window_frames,
 };
 
 /// DataFusion's analyzer rules between ours.
@@ -41,9 +42,12 @@ impl AnalyzerRule for BeforeCoercion {
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
         let mut types_changed = false;
-        let plan = plan.transform_up_with_subqueries(|node| {
+        let plan = plan.transform_up_with_subqueries(|mut node| {
+            correlated::correct_lateral(&mut node)?;
             let node = rewrite_expressions(node, &mut |expr, schema| {
                 expansion::check_sizes(expr, schema)?;
+                ignored_arguments::correct(expr)?;
+                aggregate_orders::correct(expr);
                 text_numbers::read_paths_as_numbers(expr, schema);
                 text_numbers::compare_ids_as_text(expr, schema);
                 ids::ignore_case(expr);
@@ -52,6 +56,10 @@ impl AnalyzerRule for BeforeCoercion {
                 times::extract_fields(expr, schema);
                 types_changed |= times::add_hours_to_dates(expr, schema);
                 types_changed |= times::keep_microseconds(expr, schema);
+                types_changed |= lossy_casts::correct(expr, schema);
+                types_changed |= arithmetic::correct(expr, schema);
+                types_changed |=
+                    correlated::correct(expr, schema)? || empty_subqueries::correct(expr);
                 Ok(())
             })?;
             Ok(Transformed::yes(if types_changed {
@@ -74,6 +82,7 @@ impl AnalyzerRule for AfterCoercion {
     }
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
+        let mut projections = equal_projections::Projections::default();
         let plan = plan.transform_up_with_subqueries(|node| {
             let node = rewrite_expressions(node, &mut |expr, schema| {
                 times::avoid_nanoseconds(expr, schema);
@@ -85,7 +94,8 @@ impl AnalyzerRule for AfterCoercion {
                 case_branches::correct(expr, schema);
                 substring::apply(expr, schema);
                 bounded::apply(expr, schema);
-                window_frames::correct(expr);
+                window_frames::correct(expr, schema);
+                aggregate_shortcuts::correct(expr);
                 Ok(())
             })?;
             let mut node = multisets::correct(numbers::correct_keys(node)?)?;
@@ -93,9 +103,10 @@ impl AnalyzerRule for AfterCoercion {
                 in_subqueries::correct(&mut filter.predicate, filter.input.schema())?;
                 conjunctions::keep_balanced(&mut filter.predicate);
             }
+            projections.correct(&mut node);
             Ok(Transformed::yes(node))
         })?;
-        Ok(plan.data)
+        offsets::correct(plan.data)
     }
 }
 

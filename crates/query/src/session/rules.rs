@@ -14,7 +14,6 @@ use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::ensure_requirements::EnsureRequirements;
 use datafusion::physical_optimizer::filter_pushdown::FilterPushdown;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
-use datafusion::physical_optimizer::output_requirements::OutputRequirements;
 use datafusion::physical_plan::ExecutionPlan;
 
 use crate::optimizer::distinct::SharedDistinct;
@@ -25,8 +24,9 @@ use crate::persons::PersonPresence;
 use crate::runtime::{Scope, check_cancelled};
 use crate::spill::{DistinctAsGroups, Spill};
 use crate::upstream::aggregate_statistics;
+use crate::upstream::constant_keys::KeepConstantKeys;
+use crate::upstream::distinct_limits::UnlimitSortedDistinct;
 use crate::upstream::join_filters::BelowJoins;
-use crate::upstream::ordered_subqueries::BesideSubqueries;
 use crate::upstream::unique_keys::{DEPENDENT_RULES, ForgetWrongKeys};
 
 pub(super) type LogicalRule = Arc<dyn OptimizerRule + Send + Sync>;
@@ -81,8 +81,8 @@ fn common() -> Result<Vec<PhysicalRule>> {
         rules.extend([Arc::new(StopIfCancelled), rule]);
     }
     replace(&mut rules, &aggregate_statistics::rule(), |_| Vec::new())?;
-    replace(&mut rules, &OutputRequirements::new_add_mode(), |rule| {
-        vec![Arc::new(BesideSubqueries(rule))]
+    replace(&mut rules, &EnsureRequirements::new(), |rule| {
+        vec![rule, Arc::new(KeepConstantKeys)]
     })?;
     for filters in [
         FilterPushdown::new(),
@@ -93,6 +93,7 @@ fn common() -> Result<Vec<PhysicalRule>> {
         })?;
     }
     rules.push(Arc::new(SinglePhase));
+    rules.push(Arc::new(UnlimitSortedDistinct));
     Ok(rules)
 }
 

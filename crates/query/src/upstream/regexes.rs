@@ -1,7 +1,6 @@
-//! Keeps the optimizer from simplifying two kinds of regular expressions.
+//! Keeps the optimizer from simplifying a regular expression with a literal backslash.
 //!
-//! It turns `.*` into `IS NOT NULL`, which is false instead of NULL for NULL
-//! (apache/datafusion#24379), and a literal backslash into the escape character of `LIKE`.
+//! It would become the escape character of `LIKE`.
 
 use datafusion::logical_expr::{Expr, lit};
 
@@ -19,7 +18,7 @@ pub(crate) fn correct(expr: &mut Expr) {
 
 fn protect(pattern: &mut Expr) {
     if let Some(Some(text)) = literal(pattern).and_then(|value| value.try_as_str())
-        && (text == ".*" || text.contains(r"\\"))
+        && text.contains(r"\\")
     {
         *pattern = lit(format!("(){text}"));
     }
@@ -28,12 +27,6 @@ fn protect(pattern: &mut Expr) {
 #[cfg(test)]
 mod tests {
     use crate::upstream::tests::expect_wrong_rows;
-
-    #[tokio::test]
-    async fn any_text_is_false_for_null() {
-        let sql = "SELECT id FROM t WHERE NOT regexp_like(name, '.*')";
-        expect_wrong_rows(sql, "").await;
-    }
 
     #[tokio::test]
     async fn backslash_becomes_an_escape() {

@@ -29,8 +29,22 @@ pub(super) async fn expect_error(sql: &str, message: &str, right: &str) {
     assert!(error.contains(message), "{error}");
 }
 
+/// Checks that we refuse the statement, and that plain DataFusion does not return the rows `right`.
+pub(super) async fn expect_refusal(sql: &str, right: &str) {
+    let (ours, plain) = run(sql).await;
+    ours.expect_err("with the correction");
+    assert_ne!(plain.expect("DataFusion runs it"), right, "{FIXED}");
+}
+
 /// Checks our result, and returns that of plain DataFusion.
 async fn in_both(sql: &str, right: &str) -> Result<String> {
+    let (ours, plain) = run(sql).await;
+    assert_eq!(ours.unwrap(), right, "with the correction");
+    plain
+}
+
+/// Our result, and that of plain DataFusion.
+async fn run(sql: &str) -> (Result<String>, Result<String>) {
     let folder = tempfile::tempdir().unwrap();
     let plain = SessionContext::new_with_config(SessionConfig::new().with_target_partitions(2));
     let ours = session::for_queries(64 << 20, 2).unwrap();
@@ -39,17 +53,21 @@ async fn in_both(sql: &str, right: &str) -> Result<String> {
     }
     let state = ours.state();
     let plan = state.statement_to_plan(guard::check(sql).unwrap()).await;
-    let corrected = Executable::of(DataFrame::new(state, plan.unwrap())).await;
-    let corrected = text(corrected.unwrap().execute().unwrap()).await;
-    assert_eq!(corrected.unwrap(), right, "with the correction");
-    text(plain.sql(sql).await?.execute_stream().await?).await
+    let corrected = async {
+        let query = Executable::of(DataFrame::new(state, plan?)).await?;
+        text(query.execute()?).await
+    };
+    let uncorrected = async { text(plain.sql(sql).await?.execute_stream().await?).await };
+    (corrected.await, uncorrected.await)
 }
 
 /// Only `writer` knows file formats, so it has to be filled first.
 async fn fill(session: &SessionContext, writer: &SessionContext, folder: &Path) -> Result<()> {
     // As in the scans of the lake.
     let pushdown = "SET datafusion.execution.parquet.pushdown_filters = true";
-    for statement in [pushdown, TABLE] {
+    // As after many rows.
+    let probe = "SET datafusion.execution.skip_partial_aggregation_probe_rows_threshold = 1";
+    for statement in [pushdown, probe, TABLE] {
         session.sql(statement).await?.collect().await?;
     }
     let folder = folder.display();
@@ -83,20 +101,51 @@ async fn text(mut batches: SendableRecordBatchStream) -> Result<String> {
     Ok(rows.join(" "))
 }
 
-/// The correction is in `execution`, which has no session to test it in.
+/// The corrections below are in `execution`, which has no session to test them in.
 mod window_frames {
     use super::expect_wrong_rows;
 
     #[tokio::test]
-    async fn min_outlives_its_frame() {
-        let sql = "SELECT id, min(n) OVER (ORDER BY id ROWS 1 PRECEDING) FROM t";
-        expect_wrong_rows(sql, "1,7 2,3 3,3 4,NULL").await;
+    async fn null_keys_end_with_their_batch() {
+        let sql = "SELECT min(c) FROM (SELECT count(*) OVER \
+                   (ORDER BY n RANGE BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) AS c \
+                   FROM (SELECT n, unnest(range(9000)) FROM t WHERE id = 4))";
+        expect_wrong_rows(sql, "9000").await;
     }
 
     #[tokio::test]
-    async fn sum_outlives_an_empty_range() {
-        let sql = "SELECT n, sum(n) OVER (ORDER BY n RANGE BETWEEN 3 PRECEDING AND 1 PRECEDING) \
-                   FROM (VALUES (1), (4), (9), (10)) v(n)";
-        expect_wrong_rows(sql, "1,NULL 10,9 4,1 9,NULL").await;
+    async fn bit_xor_outlives_its_frame() {
+        let sql = "SELECT id, bit_xor(n) OVER (ORDER BY id ROWS CURRENT ROW) FROM t";
+        expect_wrong_rows(sql, "1,7 2,3 3,NULL 4,NULL").await;
+    }
+}
+
+mod aggregate_shortcuts {
+    use super::{expect_error, expect_wrong_rows};
+
+    #[tokio::test]
+    async fn distinct_values_have_the_other_order() {
+        let sql = "SELECT array_agg(DISTINCT id ORDER BY id DESC), \
+                   array_agg(DISTINCT id ORDER BY id) FROM t WHERE id < 3";
+        expect_wrong_rows(sql, "[2, 1],[1, 2]").await;
+    }
+
+    #[tokio::test]
+    async fn two_orders_fail() {
+        let sql =
+            "SELECT string_agg(name, '' ORDER BY id), string_agg(name, '' ORDER BY n, id) FROM t";
+        expect_error(sql, "Conflicting ordering", "abb,bab").await;
+    }
+
+    #[tokio::test]
+    async fn correlation_loses_its_digits() {
+        let sql = "SELECT round(corr(id + 1e9, parent + 1e9), 3) FROM t GROUP BY id > 0";
+        expect_wrong_rows(sql, "1.0").await;
+    }
+
+    #[tokio::test]
+    async fn distinct_bits_fail() {
+        let sql = "SELECT bit_xor(DISTINCT id / 2), count(n) FROM t GROUP BY id > 0";
+        expect_error(sql, "column types must match", "3,2").await;
     }
 }

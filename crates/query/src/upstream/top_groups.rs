@@ -1,8 +1,7 @@
 //! Decides whether `GROUP BY … ORDER BY … LIMIT n` may keep only n groups.
 //!
-//! DataFusion's operator for that drops the groups whose `min` or `max` is NULL
-//! (apache/datafusion#23440), and its rule also applies it below windows and computed columns. It
-//! panics for the key NaN.
+//! DataFusion's rule for that also applies below windows and computed columns, and its operator
+//! mishandles NaN (apache/datafusion#26445).
 
 use datafusion::common::Result;
 use datafusion::common::tree_node::TreeNodeRecursion;
@@ -14,7 +13,8 @@ use crate::plans::{origin, without_alias};
 /// The operator allocates for all n groups at once.
 const GROUPS_MAX: usize = 10_000;
 
-/// True for one grouping that is sorted by its only key, or by an aggregate of `timestamp`.
+/// True for one grouping that is sorted by its only key, or by an aggregate of `timestamp`. Other
+/// aggregates keep all groups, so that their states can be cached.
 pub(crate) fn is_allowed(plan: &LogicalPlan) -> Result<bool> {
     let (mut aggregates, mut are_sorts_safe) = (0, true);
     plan.apply_with_subqueries(|node| {
@@ -53,12 +53,6 @@ fn is_safe(sort: &Sort) -> bool {
 #[cfg(test)]
 mod tests {
     use crate::upstream::tests::expect_wrong_rows;
-
-    #[tokio::test]
-    async fn null_groups_are_dropped() {
-        let sql = "SELECT id FROM t GROUP BY id ORDER BY max(n) DESC NULLS LAST LIMIT 9";
-        expect_wrong_rows(sql, "1 2 3 4").await;
-    }
 
     #[tokio::test]
     async fn limit_applies_below_a_window() {

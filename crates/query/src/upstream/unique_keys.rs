@@ -1,8 +1,8 @@
 //! Removes wrong knowledge of unique keys from plans.
 //!
-//! After `GROUP BY`, DataFusion records which columns are unique. In a projection, each computed
-//! column before them shifts that record to another column (apache/datafusion#23027). It then drops
-//! keys of `ORDER BY` and `GROUP BY`, or a `DISTINCT`, that the result depends on.
+//! After `GROUP BY`, DataFusion records which columns are unique, and keeps that record when `unnest`
+//! repeats the rows (apache/datafusion#25892). It then drops keys of `ORDER BY` and `GROUP BY`, a
+//! `DISTINCT` or a join that the result depends on.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,12 +12,13 @@ use datafusion::common::{FunctionalDependencies, Result};
 use datafusion::logical_expr::planner::{
     PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
 };
-use datafusion::logical_expr::{Distinct, Expr, LogicalPlan, Projection};
+use datafusion::logical_expr::{Distinct, LogicalPlan};
 use datafusion::optimizer::{OptimizerConfig, OptimizerRule};
 use datafusion::sql::sqlparser::ast::TableFactor;
 
 /// The optimizer rules that rely on unique keys.
-pub(crate) const DEPENDENT_RULES: [&str; 3] = [
+pub(crate) const DEPENDENT_RULES: [&str; 4] = [
+    "eliminate_join",
     "replace_distinct_aggregate",
     "eliminate_duplicated_expr",
     "optimize_projections",
@@ -63,12 +64,11 @@ impl RelationPlanner for ForgetWrongKeys {
     }
 }
 
-/// Clears the keys of the first shifted projection and of all nodes after it, from the leaves up.
+/// Clears the keys of the first `unnest` and of all nodes after it, from the leaves up.
 fn forget(plan: LogicalPlan) -> Result<LogicalPlan> {
     let mut is_wrong = false;
     let plan = plan.transform_up_with_subqueries(|mut node| {
-        is_wrong = is_wrong
-            || matches!(&node, LogicalPlan::Projection(projection) if is_shifted(projection));
+        is_wrong |= matches!(node, LogicalPlan::Unnest(_));
         let schema = match &mut node {
             _ if !is_wrong => return Ok(Transformed::no(node)),
             LogicalPlan::Projection(node) => &mut node.schema,
@@ -88,29 +88,13 @@ fn forget(plan: LogicalPlan) -> Result<LogicalPlan> {
     Ok(plan?.data)
 }
 
-fn is_shifted(projection: &Projection) -> bool {
-    if projection.schema.functional_dependencies().is_empty() {
-        return false;
-    }
-    let is_column = |expr: &&Expr| match expr {
-        Expr::Alias(alias) => alias.expr.try_as_col().is_some(),
-        other => other.try_as_col().is_some(),
-    };
-    // Only keys at or after the first computed column can have moved.
-    let leading = projection.expr.iter().take_while(is_column).count();
-    let keys = projection.schema.functional_dependencies().iter();
-    keys.flat_map(|key| &key.source_indices)
-        .any(|index| *index >= leading)
-}
-
 #[cfg(test)]
 mod tests {
     use crate::upstream::tests::expect_wrong_rows;
 
     #[tokio::test]
-    async fn group_key_is_dropped() {
-        let sql = "SELECT c, count(*) FROM (SELECT id + 1, count(*) AS c, id FROM t GROUP BY id) \
-                   GROUP BY c, id";
-        expect_wrong_rows(sql, "1,1 1,1 1,1 1,1").await;
+    async fn distinct_is_dropped() {
+        let sql = "SELECT DISTINCT id FROM (SELECT id, unnest([1, 2]) FROM (SELECT id FROM t GROUP BY id))";
+        expect_wrong_rows(sql, "1 2 3 4").await;
     }
 }

@@ -11,7 +11,7 @@ use super::json_case::keep_case_of_keys;
 use super::within;
 use crate::QueryError;
 use crate::plans::balanced;
-use crate::upstream::{distinct_from, order_by_position};
+use crate::upstream::{distinct_from, named_windows, order_by_position};
 use crate::walk::{self, NodeMut, Tree};
 
 /// Shorter chains keep the shape in which they were written.
@@ -37,7 +37,7 @@ pub(super) fn normalize(tree: &mut dyn Tree) -> Result<(), QueryError> {
         _ => Ok(()),
     })?;
     keep_case_of_keys(tree);
-    Ok(())
+    named_windows::expand(tree)
 }
 
 #[derive(Default)]
