@@ -13,10 +13,12 @@ Known differences of dialect, which the grammar avoids:
 * row_number() and rank() are unsigned here, so they cannot be negated.
 * substr returns a string view here; a correlated subquery fails on its UNION with other strings.
 * IN (SELECT ...) and EXISTS are supported in WHERE and HAVING only.
+* A cast to TIMESTAMP(0) truncates here and rounds in DuckDB, which also has other names for two aggregates: see `for_duckdb`.
 """
 
 import json
 import random
+import re
 import sys
 import time
 import urllib.error
@@ -251,6 +253,97 @@ class Grammar:
             f"SELECT count({self.pick('*', 'DISTINCT ' + self.text())}) AS n FROM events WHERE {self.pick('true', where)}",
         )
 
+    def rows(self) -> str:
+        """The events, or some of them in an order that the optimizer may rely on."""
+        order = f"ORDER BY {self.pick('', '', f'timestamp {self.order()}, ', f'bot_score {self.order()}, ')}id {self.order()}"
+        part = self.pick("LIMIT 200", "LIMIT 90", "LIMIT 60 OFFSET 30", "OFFSET 100")
+        columns = ", ".join(["id", "timestamp", "properties", *VALUES])
+        return self.pick("events", "events", f"(SELECT {columns} FROM events {order} {part}) e")
+
+    def ordered_aggregate(self, keys: str, is_first: bool) -> str:
+        order, text = f"ORDER BY {keys}id {self.order()}", self.pick("id", *TEXTS)
+        only = self.pick("", f" FILTER (WHERE {self.condition(0)})", " FILTER (WHERE bot_verified)")
+        # Subscripts of two aggregates with different orders are refused.
+        element = f"(array_agg({self.number()} {order}){only})[{self.pick('1', '2', '-1')}]"
+        return self.pick(
+            element if is_first else f"count(*){only}",
+            f"{self.pick('first_value', 'last_value')}({self.pick('id', *VALUES)} {order}){only}",
+            f"first_value({text} {order}){only}",
+            f"array_to_string(array_agg(id {order}){only}, '>')",
+            f"string_agg({text}, '>' {order}){only}",
+            f"string_agg(DISTINCT {text}, '>' ORDER BY {text} {self.order()}){only}",
+            f"{self.pick('avg', 'count', 'sum', 'min')}({self.number()} {order}){only}",
+        )
+
+    def ordered_aggregates(self) -> str:
+        keys = ["", "", f"timestamp {self.order()}, ", f"{self.pick(*VALUES)} {self.order()}, "]
+        calls = ", ".join(f"{self.ordered_aggregate(self.rng.choice(keys), n == 0)} AS x{n}" for n in range(self.rng.randint(1, 3)))
+        key = self.pick(*TEXTS)
+        return self.pick(f"SELECT {calls} FROM {self.rows()}", *[f"SELECT {key}, {calls} FROM {self.rows()} GROUP BY 1"] * 3)
+
+    def framed_window(self) -> str:
+        value, nulls = self.pick(*INTEGERS, "duration_ms", "outcome"), self.pick("", " IGNORE NULLS", " IGNORE NULLS")
+        start, end = self.pick("UNBOUNDED PRECEDING", "2 PRECEDING", "CURRENT ROW"), self.pick("CURRENT ROW", "1 FOLLOWING", "3 FOLLOWING")
+        frame = self.pick("", f"ROWS BETWEEN {start} AND {end}", f"ROWS BETWEEN {start} AND {end}")
+        call = self.pick(
+            *[f"{self.pick('lead', 'lag')}({value}, {self.pick('1', '2', '3', '-1', '-2')}{nulls})"] * 2,
+            f"{self.pick('first_value', 'last_value')}({value}{nulls})",
+            f"nth_value({value}, 2{nulls})",
+            f"{self.pick('min', 'max', 'count')}({value}){self.pick('', ' FILTER (WHERE bot_verified)')}",
+        )
+        return f"{call} OVER ({self.pick('', '', 'PARTITION BY outcome', 'w')} ORDER BY id {self.pick('ASC', 'ASC', 'DESC')} {frame})"
+
+    def windows(self) -> str:
+        calls = ", ".join(f"{self.framed_window()} AS x{n}" for n in range(self.rng.randint(1, 2)))
+        limit, key = self.pick("", "ORDER BY id LIMIT 3", "ORDER BY id DESC LIMIT 5 OFFSET 2"), self.pick(*TEXTS)
+        return self.pick(
+            *[f"SELECT id, {calls} FROM {self.rows()} WINDOW w AS (PARTITION BY {key}) {limit}"] * 5,
+            f"SELECT DISTINCT {key}, count(*) OVER (PARTITION BY {key}) AS n FROM {self.rows()} LIMIT 100",
+        )
+
+    def correlated(self) -> str:
+        key, no = self.pick(*TEXTS, "id", "bot_score"), self.pick("", "NOT ")
+        rows = f"FROM events i WHERE i.{key} = o.{key} AND ({self.pick('true', self.condition(0))})"
+        total = self.pick("count(*)", "count(DISTINCT outcome)", "max(bot_score)", "coalesce(sum(bot_score), 0)", "count(*) FILTER (WHERE bot_verified)")
+        test = f"{total} {self.pick('<', '>', '=')} {self.pick('0', '1', '5', '20', 'o.bot_score')}"
+        having = self.pick("", f"HAVING {test}", f"HAVING {test}", f"HAVING {test} OR min(http_status) IS NULL")
+        exists = self.pick(
+            f"SELECT count(*) {rows} {having}",
+            f"SELECT 1 {rows} GROUP BY i.event_name HAVING count(*) > 2",
+            f"SELECT 1 {rows} GROUP BY ROLLUP (i.http_status)",
+            f"SELECT {self.pick('1', 'DISTINCT http_status')} {rows} {self.pick('', 'LIMIT 1')} OFFSET {self.pick('1', '3', '20')}",
+            f"SELECT 1 {rows} QUALIFY row_number() OVER (ORDER BY id) = 3",
+        )
+        return self.pick(
+            *[f"SELECT id FROM events o WHERE {no}EXISTS ({exists}){self.pick('', ' OR bot_verified')}"] * 2,
+            f"SELECT id FROM events o WHERE bot_score {self.pick(f'{no}IN', '> ANY', '>= ALL')} (SELECT {total} {rows} {having})",
+            f"SELECT id, (SELECT {total} {rows} {having}) AS x FROM events o",
+        )
+
+    def cast_time(self) -> str:
+        compare, rows = self.pick("=", "<>", "<", "<=", ">", ">="), self.rows()
+        cast, constant = self.rng.choice(
+            [
+                ("timestamp::TIMESTAMP::TIME", f"TIME '{self.pick('12:00:00', '23:59:59.5', '13:00:00')}'"),
+                ("timestamp::DATE", f"DATE '{self.pick(*TIMES[1:])[:10]}'"),
+                ("timestamp::TIMESTAMP(0)", f"TIMESTAMP '{self.pick(*TIMES[2:])[:19]}'"),
+            ]
+        )
+        ranked = self.pick(rows, f"(SELECT timestamp, rank() OVER (ORDER BY timestamp) AS r FROM {rows}) w WHERE r > 0")
+        return self.pick(
+            f"SELECT id FROM {rows} WHERE {cast} {compare} {constant}",
+            f"SELECT x {compare} {constant} AS y FROM (SELECT {cast} AS x FROM {ranked} ORDER BY 1 {self.order()} LIMIT 70) t",
+        )
+
+    def fragile(self) -> str:
+        """A statement in one of the shapes that query engines are known to get wrong."""
+        return self.one_of(self.ordered_aggregates, self.windows, self.correlated, self.cast_time)
+
+
+def for_duckdb(sql: str) -> str:
+    sql = sql.replace("timestamp::TIMESTAMP(0)", "date_trunc('second', timestamp)")
+    return re.sub(r"\b(first|last)_value(\(\w+ ORDER BY)", r"\1\2", sql)
+
 
 def post(url: str, body: Any) -> bytes:
     request = urllib.request.Request(url, json.dumps(body).encode(), {"Content-Type": "application/json"})
@@ -298,7 +391,7 @@ def reference(events: list[dict[str, Any]]) -> Any:
 def compare(urls: list[tuple[str, str]], events: list[dict[str, Any]], statements: list[str]) -> bool:
     duck, different, with_rows = reference(events), 0, 0
     for sql in statements:
-        expected = rows_of(duck.execute(sql).to_arrow_table())
+        expected = rows_of(duck.execute(for_duckdb(sql)).to_arrow_table())
         with_rows += bool(expected)
         for name, url in urls:
             if (rows := query(url, sql)) != expected:
@@ -315,7 +408,8 @@ def main(hot: str, lake: str, seed: int, count: int) -> int:
     for tier, url in tiers:
         load(url, tier, events)
     grammar = Grammar(random.Random(seed))
-    statements = [grammar.statement() for _ in range(count)] + [grammar.fast_path() for _ in range(count // 5)]
+    shares = [(grammar.statement, count * 3 // 5), (grammar.fragile, count // 3), (grammar.fast_path, count // 5)]
+    statements = [rule() for rule, share in shares for _ in range(share)]
     print(f"seed {seed}")
     agrees = compare(tiers, events, statements)
     # The aggregates now have cached states, which late events must not make wrong.
