@@ -3,15 +3,15 @@
 //! A column exists only for a request that names it, so `SELECT *` does not pay for it, and it is
 //! answered for rows of any age.
 
+pub(crate) mod missed;
 mod needs;
 mod person_id;
 mod read_links;
 pub(crate) mod row;
 
-use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::common::{JoinType, Result};
 use datafusion::functions_aggregate::expr_fn::{array_agg, bool_or, count, max, min};
-use datafusion::logical_expr::{Expr, ExprFunctionExt as _, LogicalPlan, when};
+use datafusion::logical_expr::{Expr, ExprFunctionExt as _, when};
 use datafusion::prelude::{DataFrame, coalesce, col, lit};
 use watershed_schema::{COMPUTED, Column, EventType, TenantId};
 
@@ -22,7 +22,7 @@ use crate::{Engine, QueryError};
 pub use needs::Needs;
 use person_id::Resolver;
 
-const PERSON_ID: &str = "person_id";
+pub(crate) const PERSON_ID: &str = "person_id";
 const PERSON: &str = "person";
 const GROUP_ID: &str = "group_id";
 const GROUP: &str = "group";
@@ -58,6 +58,14 @@ impl Engine {
             let resolver = Resolver::of(self, tenant, &events).await?;
             let all = resolver.with_person_id(events);
             events = all.and_then(|all| with_persons(all, needs)).map_err(of)?;
+            // `person` and `group` bring their ids with them.
+            if !needs.taken.is_empty() {
+                let taken = needs
+                    .taken
+                    .iter()
+                    .map(|name| datafusion::common::Column::new_unqualified(*name));
+                events = events.drop_columns(&Vec::from_iter(taken)).map_err(of)?;
+            }
         }
         let mut added = Vec::new();
         for name in NAMES.iter().filter(|name| needs.has(name)) {
@@ -79,35 +87,6 @@ impl Engine {
         let resolver = Resolver::of(self, tenant, &events).await?;
         persons(&resolver).map_err(|error| QueryError::of(error, self.limits.memory_bytes))
     }
-}
-
-/// Whether a plan that was made without computed columns refers to one: the planner has left the
-/// name unresolved, or a subquery selects it from the enclosing query.
-pub(crate) fn is_missed(plan: &LogicalPlan) -> bool {
-    let mut is_missed = false;
-    let visited = plan.apply_with_subqueries(|node| {
-        let misses = |expr: &Expr| match expr {
-            Expr::OuterReferenceColumn(_, column) => {
-                NAMES.contains(&column.name())
-                    && !matches!(node, LogicalPlan::Filter(_) | LogicalPlan::Join(_))
-            }
-            Expr::Column(column) => {
-                (NAMES.contains(&column.name()) || is_trait(column))
-                    && !(node.inputs().iter()).any(|input| input.schema().has_column(column))
-            }
-            _ => false,
-        };
-        node.apply_expressions(|expr| {
-            is_missed |= expr.exists(|expr| Ok(misses(expr)))?;
-            Ok(TreeNodeRecursion::Continue)
-        })
-    });
-    visited.is_ok() && is_missed
-}
-
-fn is_trait(column: &datafusion::common::Column) -> bool {
-    let table = column.relation.as_ref();
-    table.is_some_and(|table| [PERSON, GROUP].contains(&table.table()))
 }
 
 fn column(column: Column) -> Expr {

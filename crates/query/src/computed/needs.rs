@@ -16,6 +16,8 @@ const TOKENS_MAX: usize = 1 << 19;
 #[derive(Clone, Debug, Default)]
 pub struct Needs {
     names: Vec<&'static str>,
+    /// The names that the request gives to something else.
+    pub(super) taken: Vec<&'static str>,
     pub(super) person_keys: Keys,
     pub(super) group_keys: Keys,
 }
@@ -73,6 +75,19 @@ impl Needs {
         if !self.has(name) {
             self.names.push(name);
         }
+    }
+
+    pub(crate) fn names(&self) -> &[&'static str] {
+        &self.names
+    }
+
+    /// Leaves all other names to the request.
+    pub(crate) fn keep(&mut self, columns: &[&str]) {
+        (self.names, self.taken) = self
+            .names
+            .iter()
+            .copied()
+            .partition(|name| columns.contains(name));
     }
 
     pub(super) fn has(&self, name: &str) -> bool {

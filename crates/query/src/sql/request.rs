@@ -3,17 +3,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use arrow::datatypes::Schema;
+use datafusion::catalog::TableProvider;
 use datafusion::error::DataFusionError;
 use datafusion::execution::SessionState;
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::prelude::{DataFrame, SQLOptions, SessionContext};
+use datafusion::sql::parser::Statement;
 use tokio::sync::OwnedSemaphorePermit;
 use watershed_memory::{Purpose, Reservation};
 use watershed_schema::TenantId;
 
 use super::params::{self, Param};
 use super::{guard, syntax};
-use crate::computed::{self, Needs};
+use crate::computed::missed::{self, Missed};
+use crate::computed::{Needs, PERSON_ID};
 use crate::metrics::function::{PROMQL, PromqlFunction};
 use crate::optimizer::unused_columns;
 use crate::runtime::threads;
@@ -91,7 +95,7 @@ impl Request {
             session::for_queries(self.engine.limits.memory_bytes, self.engine.partitions())
                 .map_err(failed)?;
         let mut state = Box::new(session.state());
-        let plan = self.plan_sql(&session, &mut state, &self.sql).await?;
+        let plan = self.plan_sql(&session, &mut state).await?;
         let read_only = SQLOptions::new()
             .with_allow_ddl(false)
             .with_allow_dml(false)
@@ -104,20 +108,10 @@ impl Request {
         &self,
         session: &SessionContext,
         state: &mut SessionState,
-        sql: &str,
     ) -> Result<LogicalPlan, QueryError> {
         let failed = |error| self.failure(error);
-        let is_long = sql.len() > LONG_TEXT_BYTES;
         let postgres = self.engine.postgres.as_deref();
-        let parse = |state: &SessionState| {
-            threads::compute(is_long, || match postgres {
-                Some(postgres) => {
-                    guard::check_rewritten(sql, true, |it| postgres.translate(it, state))
-                }
-                None => guard::check(sql),
-            })
-        };
-        let statement = parse(state)?;
+        let statement = self.parse(state)?;
         let tables = state.resolve_table_references(&statement).map_err(failed)?;
         if let Some(postgres) = postgres {
             let names: Vec<_> = tables.iter().map(|table| table.table()).collect();
@@ -150,51 +144,116 @@ impl Request {
             let tenant = self.tenant.clone();
             state.register_udtf(USAGE, Arc::new(UsageFunction { source, tenant }));
         }
-        let plan = async |statement| {
-            let planning = Box::pin(state.statement_to_plan(statement));
-            let planned = threads::compute_async(is_long, planning).await;
+        if reads(PERSONS) {
+            Box::pin(self.register_persons(session)).await?;
+        }
+        let state = &*state;
+        let finish = |planned: Result<LogicalPlan, DataFusionError>| {
             match postgres {
                 Some(postgres) => planned.and_then(|plan| postgres.adjust(plan)),
                 None => planned,
             }
             .map_err(failed)
         };
-        let needs = || threads::compute(is_long, || Needs::of(sql));
-        if reads(PERSONS) {
-            Box::pin(self.register_computed(session, &needs(), true)).await?;
-            return plan(statement).await;
-        }
-        // A statement that works without computed columns keeps its meaning, even if it gives one
-        // of their names to something else.
-        let stored = plan(statement).await;
-        if !reads(EVENTS) || stored.as_ref().is_ok_and(|plan| !computed::is_missed(plan)) {
-            return stored;
-        }
-        let needs = needs();
-        if needs.is_empty() {
-            return stored;
-        }
-        Box::pin(self.register_computed(session, &needs, false)).await?;
-        unused_columns::of_view(plan(parse(state)?).await?).map_err(failed)
+        let named = || threads::compute(self.is_long(), || Needs::of(&self.sql));
+        // In a subquery of `events`, that name must not be taken for the column of `persons`.
+        let missed = if reads(PERSONS) && reads(EVENTS) && named().names().contains(&PERSON_ID) {
+            Missed::Names(vec![PERSON_ID])
+        } else {
+            let stored = self.planned(state, statement).await;
+            match Missed::by(&stored, &[]) {
+                missed if reads(EVENTS) && missed != Missed::Nothing => missed,
+                _ => return finish(stored),
+            }
+        };
+        let (events, mut needs) = (session.table(EVENTS).await.map_err(failed)?, named());
+        let stored = Arc::clone(events.schema().inner());
+        let needed = self.needed(session, state, &stored, needs.names(), missed);
+        let needed = Box::pin(needed).await?;
+        needs.keep(&needed);
+        let events = Box::pin(self.engine.with_computed(&self.tenant, &needs, events)).await?;
+        self.replace_events(session, events.into_view())?;
+        let plan = finish(self.planned(state, self.parse(state)?).await)?;
+        unused_columns::of_view(plan).map_err(failed)
     }
 
-    /// Adds computed columns to the table `events`, and perhaps the table `persons`.
-    async fn register_computed(
+    fn is_long(&self) -> bool {
+        self.sql.len() > LONG_TEXT_BYTES
+    }
+
+    fn parse(&self, state: &SessionState) -> Result<Statement, QueryError> {
+        threads::compute(self.is_long(), || match &self.engine.postgres {
+            Some(postgres) => {
+                guard::check_rewritten(&self.sql, true, |it| postgres.translate(it, state))
+            }
+            None => guard::check(&self.sql),
+        })
+    }
+
+    async fn planned(
+        &self,
+        state: &SessionState,
+        statement: Statement,
+    ) -> Result<LogicalPlan, DataFusionError> {
+        let planning = Box::pin(state.statement_to_plan(statement));
+        threads::compute_async(self.is_long(), planning).await
+    }
+
+    /// Those of the `named` computed columns that the statement does not work without.
+    async fn needed(
         &self,
         session: &SessionContext,
-        needs: &Needs,
-        has_persons: bool,
-    ) -> Result<(), QueryError> {
-        let (engine, tenant, failed) = (&self.engine, &self.tenant, |error| self.failure(error));
-        let events = session.table(EVENTS).await.map_err(failed)?;
-        session.deregister_table(EVENTS).map_err(failed)?;
-        if has_persons {
-            let persons = engine.persons(tenant, events.clone()).await?.into_view();
-            session.register_table(PERSONS, persons).map_err(failed)?;
+        state: &SessionState,
+        stored: &Schema,
+        named: &[&'static str],
+        mut missed: Missed,
+    ) -> Result<Vec<&'static str>, QueryError> {
+        let attempt = async |present: Vec<&'static str>| {
+            self.replace_events(session, missed::outline(stored, &present))?;
+            let planned = self.planned(state, self.parse(state)?).await;
+            Ok::<_, QueryError>(Missed::by(&planned, &present))
+        };
+        let mut needed = Vec::new();
+        while let Missed::Names(names) = &missed {
+            let before = needed.len();
+            needed.extend(names.iter().filter(|name| named.contains(name)));
+            if [before, named.len()].contains(&needed.len()) {
+                return Ok(needed);
+            }
+            missed = attempt(needed.clone()).await?;
         }
-        let events = engine.with_computed(tenant, needs, events).await?;
-        let registered = session.register_table(EVENTS, events.into_view());
-        registered.map(drop).map_err(failed)
+        if missed == Missed::Nothing {
+            return Ok(needed);
+        }
+        let mut all = named.to_vec();
+        for name in named {
+            let others = Vec::from_iter(all.iter().copied().filter(|other| other != name));
+            if !needed.contains(name) && attempt(others.clone()).await? == Missed::Nothing {
+                all = others;
+            }
+        }
+        Ok(all)
+    }
+
+    fn replace_events(
+        &self,
+        session: &SessionContext,
+        table: Arc<dyn TableProvider>,
+    ) -> Result<(), QueryError> {
+        let replaced = session
+            .deregister_table(EVENTS)
+            .and_then(|_| session.register_table(EVENTS, table));
+        replaced.map(drop).map_err(|error| self.failure(error))
+    }
+
+    async fn register_persons(&self, session: &SessionContext) -> Result<(), QueryError> {
+        let failed = |error| self.failure(error);
+        let events = session.table(EVENTS).await.map_err(failed)?;
+        let persons = self.engine.persons(&self.tenant, events).await?.into_view();
+        session
+            .register_table(PERSONS, persons)
+            .map(drop)
+            .map_err(failed)
     }
 
     /// Pins the tenant's events as the table `events`.

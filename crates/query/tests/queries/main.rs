@@ -3,6 +3,7 @@
 mod analytics;
 mod bucket;
 mod cold;
+mod computed_names;
 mod engine;
 mod foreign_readers;
 mod history;
