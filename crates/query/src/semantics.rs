@@ -2,6 +2,7 @@
 
 pub(crate) mod ids;
 pub(crate) mod numbers;
+pub(crate) mod released;
 pub(crate) mod text_numbers;
 pub(crate) mod time_units;
 pub(crate) mod times;

@@ -39,6 +39,8 @@ pub enum Internal {
     IntervalLength,
     /// A double, or NULL for NaN and infinity.
     Finite,
+    /// A number. In place of a negative one, an integer is 0 and a float is NaN.
+    NotNegative,
     /// The finite double that a text spells, or NULL.
     Number,
     /// `+`, `-` or `*` of integers that fails on overflow.
@@ -90,6 +92,7 @@ impl ScalarUDFImpl for Internal {
             Self::Canonical | Self::DistinctValue => "canonical",
             Self::Finite => "finite",
             Self::Number => "number",
+            Self::NotNegative => "not_negative",
             Self::IntervalLength => "interval_length",
             Self::Checked(Operator::Plus) => "checked_add",
             Self::Checked(Operator::Minus) => "checked_subtract",
@@ -170,6 +173,7 @@ impl ScalarUDFImpl for Internal {
                 let numbers = texts.map(|text| super::json_get::parse_number(text?));
                 Ok(Arc::new(numbers.collect::<Float64Array>()))
             }),
+            Self::NotNegative => map_values(first, not_negative),
             Self::IntervalLength => map_values(first, interval_lengths),
             Self::Finite => map_values(first, |values| {
                 let doubles = values.as_primitive::<Float64Type>();
@@ -208,6 +212,18 @@ pub fn map_values(
             ScalarValue::try_from_array(&function(&value.to_array()?)?, 0)?.into()
         }
     })
+}
+
+fn not_negative(values: &ArrayRef) -> Result<ArrayRef> {
+    if let Some(integers) = values.as_primitive_opt::<Int64Type>() {
+        return Ok(Arc::new(
+            integers.unary::<_, Int64Type>(|value| value.max(0)),
+        ));
+    }
+    let doubles = arrow::compute::cast(values, &DataType::Float64)?;
+    let or_nan = |value: f64| if value < 0.0 { f64::NAN } else { value };
+    let doubles: Float64Array = doubles.as_primitive::<Float64Type>().unary(or_nan);
+    Ok(arrow::compute::cast(&doubles, values.data_type())?)
 }
 
 fn interval_lengths(values: &ArrayRef) -> Result<ArrayRef> {

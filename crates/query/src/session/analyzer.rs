@@ -16,7 +16,7 @@ use datafusion::optimizer::{Analyzer, AnalyzerRule};
 use crate::limits::{bounded, conjunctions, expansion};
 use crate::optimizer::substring;
 use crate::runtime::check_cancelled;
-use crate::semantics::{ids, numbers, text_numbers, times, zones};
+use crate::semantics::{ids, numbers, released, text_numbers, times, zones};
 use crate::upstream::{
     aggregate_orders, aggregate_shortcuts, arithmetic, case_branches, correlated, empty_subqueries,
     equal_projections, ignored_arguments, in_elements, in_lists, in_subqueries, lossy_casts,
@@ -54,6 +54,7 @@ impl AnalyzerRule for BeforeCoercion {
                 regexes::correct(expr);
                 similar_to::correct(expr);
                 times::extract_fields(expr, schema);
+                types_changed |= released::keep_doubles(expr, schema);
                 types_changed |= times::add_hours_to_dates(expr, schema);
                 types_changed |= times::keep_microseconds(expr, schema);
                 types_changed |= lossy_casts::correct(expr, schema);
@@ -89,6 +90,7 @@ impl AnalyzerRule for AfterCoercion {
                 zones::resolve_local_times(expr, schema);
                 times::compare_lengths(expr, schema);
                 numbers::correct(expr, schema)?;
+                released::allow_negatives(expr);
                 in_lists::correct(expr);
                 in_elements::correct(expr);
                 case_branches::correct(expr, schema);
