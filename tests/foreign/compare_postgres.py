@@ -24,6 +24,8 @@ COLUMNS = {
 }
 # The node has no type varchar.
 AS_TEXT = {1043: 25, 1015: 1009}
+# A JSON column without a cast, which PostgreSQL gets as jsonb.
+OWN_COLUMN = "events.properties"
 ZONES = ["UTC", "UTC", "Europe/Berlin", "America/New_York", "Asia/Kolkata"]
 UNITS = "microseconds milliseconds second minute hour day week month quarter year decade century millennium"
 
@@ -57,7 +59,8 @@ FORMS = {
         substr({text}, {small}); substring({text} FROM {small} FOR {small}); substring({text} FOR {small}); substring({text} FROM {regex});
         overlay({text} PLACING {text} FROM {small}); overlay({text} PLACING {word} FROM {small} FOR {small}); chr({int4}); to_hex({int8}); to_hex({small});
         concat({any}, {any}); concat_ws({text}, {any}, {any}); regexp_replace({text}, {regex}, '<\1\&>'); regexp_replace({text}, {regex}, {word}, 'gi');
-        to_char({moment}, {format}); ({jsonb}) ->> {key}; ({json}) ->> {key}; {jsonb} #>> {path}; properties ->> {key}; properties #>> {path}; jsonb_typeof({jsonb});
+        to_char({moment}, {format}); ({jsonb}) ->> {key}; ({json}) ->> {key}; {jsonb} #>> {path}; properties ->> {step}; properties #>> {path};
+        {chain} ->> {step}; {chain} ->> {step}; {chain} #>> {path}; {word} || ({chain} ->> {step}); jsonb_typeof({jsonb});
         array_to_string({texts}, ','); array_to_string({ints}, '-', '*'); ({texts})[{small}]; encode(decode(md5({text}), 'hex'), 'base64')""",
     "bool": """true; false; NULL::bool; 'yes'::bool == {number} {compare} {number}; {text} {compare} {text}; {moment} {compare} {moment};
         {interval} {compare} {interval}; {jsonb} {compare} {jsonb}; {time} {compare} {time}; {ints} = {ints}; ({bool}) {compare} ({bool}); {bool} AND {bool};
@@ -66,7 +69,8 @@ FORMS = {
         {int4} > ANY(ARRAY[{int4}, {small}]); {text} = ANY({texts}); {text} LIKE {like}; {text} NOT ILIKE {like}; {text} ~ {regex}; {text} !~* {regex};
         {text} SIMILAR TO '(a|b)%'; starts_with({text}, {text}); regexp_like({text}, {regex}); {jsonb} @> {jsonb}; {jsonb} <@ {jsonb}; {jsonb} ? {word};
         {jsonb} ?| ARRAY['a', 'n']; {jsonb} ?& {texts}; {ints} @> ARRAY[1]; {ints} && '{{2,7}}'; ({int4})::bool; {number} {compare} {numeral};
-        {timestamptz} {compare} {written}; {number} {compare} $1; extract(epoch FROM timestamp) {compare} 1711845000; properties ->> 'a.b' = 'in'""",
+        {timestamptz} {compare} {written}; {number} {compare} $1; extract(epoch FROM timestamp) {compare} 1711845000; properties::jsonb ->> 'a.b' = 'in';
+        {chain} ->> {step} = 'x'; {chain} -> {step} IS NULL""",
     "date": """DATE '2024-02-29'; '1999-12-31'::date; make_date(2024, 3, 31) == ({moment})::date; {date} + {small}; {date} - {int4}; ({written})::date;
         make_date({int4}, {small}, {small}); to_date('2024-06-01', 'YYYY-MM-DD')""",
     "timestamp": """TIMESTAMP '2024-03-31 02:30'; '2024-10-27 02:30:00.5'::timestamp; '0001-01-01'::timestamp == ({moment})::timestamp; ({written})::timestamp;
@@ -107,6 +111,9 @@ WORDS = {
     "numeral": "'12'; ' -3 '; '1.50'; '1e2'; 'x'; '+7'; ''",
     "word": "'a'; ','; ''; 'b'; 'n'; 'ö'",
     "key": "'a'; 'n'; 'b'; 'a.b'; '0'; 0; 1; (-1)",
+    # On one of our columns, a key with a dot is also a path, and a quoted number also a position.
+    "step": "'a'; 'a'; 'b'; 'b'; 'n'; 0; 0; 1; -1; (1); 2 - 1; 'a'::text; lower('B'); ('{\"k\": \"a\"}'::json ->> 'k')",
+    "document": f"""{OWN_COLUMN}; {OWN_COLUMN}; properties::json; properties::jsonb; '[{{"a": [{{"b": "x"}}, 2], "b": [1]}}, ["x"]]'::jsonb""",
     "path": "'{a,b}'; '{a,b,-1}'; '{n}'; '{}'; ARRAY['a', '1', 'b']",
     "like": r"'a%'; '_b%'; '%\_%'; '%'; 'ÜBER%'; 'x_y'; '\a'; '% ß _'",
     "regex": r"'a'; '^(.)(.*)$'; '\d+'; '[[:alpha:]]+'; 'a|ab'; '(b*)'; '\w+?'; 'x.y'; '\yb'; '[^,]*'; '(o)|l+'; '^$'",
@@ -118,20 +125,22 @@ WORDS = {
     "written": "'2024-03-31'; '2024-03-31 02:30'; '2024-10-27T02:30:00+01:00'; '20240229 23:59:59.9999996'; '2024-06-01 12:00 Asia/Tokyo'; '0044-03-15 BC'",
     "format": """'YYYY-MM-DD HH24:MI:SS.US'; 'Dy, FMDD Mon YY'; 'IYYY-IW Q DDD'; 'HH12 am OF'; 'Month "at" W'""",
 }
-AGGREGATES = """sum({exact}); avg({exact}); sum({exact}) / 2; avg({exact}) * 100; sum({float8}); avg({float8}); min({ordered}); max({ordered});
-    count({any}); count(DISTINCT {ordered}); sum(DISTINCT {int8}); sum({interval}); avg({interval}); bool_and({bool}); every({bool}); bit_or({int4});
+# A sum of bigint that is a column by itself is sent as bigint.
+AGGREGATES = """sum({exact}) + 0; avg({exact}); sum({exact}) / 2; avg({exact}) * 100; sum({float8}); avg({float8}); min({ordered}); max({ordered});
+    count({any}); count(DISTINCT {ordered}); sum(DISTINCT {int8}) + 0; sum({interval}); avg({interval}); bool_and({bool}); every({bool}); bit_or({int4});
     stddev({exact}); var_pop({exact}); variance(duration_ms); stddev_pop(duration_ms); corr(duration_ms, bot_score); covar_samp(duration_ms, {small});
     regr_slope(duration_ms, bot_score); string_agg({text}, ',' ORDER BY id); array_agg({ordered} ORDER BY id DESC); sum({int4}) FILTER (WHERE {bool});
     percentile_cont(0.29) WITHIN GROUP (ORDER BY {number}); percentile_cont(0.5) WITHIN GROUP (ORDER BY {interval} DESC);
     percentile_disc(0.{digit}) WITHIN GROUP (ORDER BY {ordered}); sum(CASE WHEN {bool} THEN 1 ELSE 0 END) / count(*); round(100.0 * count({any}) / count(*), 1)"""
 WINDOWS = """row_number() OVER (ORDER BY {ordered} DESC, id) / 2; rank() OVER (ORDER BY {ordered} NULLS FIRST); ntile(3) OVER (ORDER BY id);
-    sum({exact}) OVER (ORDER BY id ROWS 2 PRECEDING); avg({exact}) OVER (PARTITION BY {ordered}); lag({numeric}, 1, 0) OVER (ORDER BY id);
+    sum({exact}) OVER (ORDER BY id ROWS 2 PRECEDING) + 0; avg({exact}) OVER (PARTITION BY {ordered}); lag({numeric}, 1, 0) OVER (ORDER BY id);
     max({ordered}) OVER (ORDER BY id ROWS BETWEEN 1 PRECEDING AND 1 FOLLOWING); cume_dist() OVER (ORDER BY {ordered});
     count(*) OVER (ORDER BY timestamp RANGE BETWEEN interval '300 days' PRECEDING AND CURRENT ROW)"""
 WORDS["digit"] = "0; 1; 25; 5; 75; 99"
 # Each has a weight, and says whether equal values may be written differently, because they depend on an order or on the C library.
 STATEMENTS = [
     (70, False, "SELECT {any} FROM events ORDER BY id"),
+    (3, False, "SELECT {chain} ->> {step}, {chain} FROM events ORDER BY id"),
     (1, True, "SELECT cbrt({number}) FROM events ORDER BY id"),
     (4, False, "SELECT id FROM events WHERE {bool} ORDER BY id"),
     (3, False, "SELECT id FROM events ORDER BY {ordered} {direction}, id"),
@@ -141,8 +150,10 @@ STATEMENTS = [
     (1, True, "SELECT DISTINCT {ordered} FROM events ORDER BY 1 FETCH FIRST 3 ROWS ONLY"),
     (2, True, "SELECT x / 2 FROM (SELECT {exact} AS x FROM events UNION SELECT {exact} FROM events) AS both_ ORDER BY 1"),
     (1, False, "SELECT id FROM events WHERE {number} IN (SELECT {exact} FROM events) ORDER BY id"),
+    (1, False, "SELECT id FROM events WHERE {number} {compare} {quantifier} (SELECT {exact} FROM events) ORDER BY id"),
     (4, True, "SELECT {window} FROM events ORDER BY id"),
 ]
+WORDS["quantifier"] = "ANY; ALL"
 WORDS["direction"] = "ASC; DESC; ASC NULLS FIRST; DESC NULLS LAST"
 
 
@@ -164,6 +175,9 @@ class Grammar:
             return choose(split(WORDS[kind])).replace("{", "{{").replace("}", "}}")
         if kind in UNIONS:
             return self.of(choose(UNIONS[kind].split()), depth)
+        if kind == "chain":
+            links = (choose(["-> {step}", "-> {step}", "->{step}", "#> {path}"]) for _ in range(self.random.randint(1, 3)))
+            return self.fill(" ".join(["{document}", *links]), 0).replace("{", "{{").replace("}", "}}")
         if kind in ("aggregate", "window"):
             form = choose(split(AGGREGATES if kind == "aggregate" else WINDOWS))
             return self.fill(form, min(depth, 1)).replace("{", "{{").replace("}", "}}")
@@ -174,6 +188,12 @@ class Grammar:
         self.parts.append(sql)
         # Without parentheses, the precedence of the operators decides.
         return (f"({sql})" if self.random.random() < 0.85 else f" {sql} ").replace("{", "{{").replace("}", "}}")
+
+    def statements(self, count):
+        """Each with whether it depends on an order."""
+        for _, depends_on_order, form in self.random.choices(STATEMENTS, [weight for weight, *_ in STATEMENTS], k=count):
+            self.parts.clear()
+            yield self.fill(form, self.random.randint(1, 3)), depends_on_order
 
 
 def result(connection, sql):
@@ -203,8 +223,12 @@ def are_alike(connection, ours, theirs):
     return ours[0] == theirs[0] and len(ours) == len(theirs) and all(is_alike(*cell) for row in cells for cell in row)
 
 
+def make_rows():
+    return [{"id": f"e{at}", "event_name": "ab"[at % 2]} | {name: values[at % len(values)] for name, (_, values) in COLUMNS.items()} for at in range(9)]
+
+
 def store(http, oracle):
-    rows = [{"id": f"e{at}", "event_name": "ab"[at % 2]} | {name: values[at % len(values)] for name, (_, values) in COLUMNS.items()} for at in range(9)]
+    rows = make_rows()
     events = [{name: value for name, value in row.items() if value is not None} | {"event_type": "track"} for row in rows]
     request = urllib.request.Request(http + "/v1/native", json.dumps(events, separators=(",", ":")).encode(), {"Content-Type": "application/json"})
     urllib.request.urlopen(request, timeout=60).read()
@@ -225,16 +249,16 @@ def main(node_url, http, oracle_url, seed, count):
         zone = grammar.random.choice(ZONES)
         for server in (node, oracle):
             server.execute(f"SET TIME ZONE '{zone}'")
-        for _, depends_on_order, form in grammar.random.choices(STATEMENTS, [weight for weight, *_ in STATEMENTS], k=min(100, int(count) - counts.total())):
-            grammar.parts.clear()
-            sql = grammar.fill(form, grammar.random.randint(1, 3))
-            theirs = result(oracle, sql)
+        for sql, depends_on_order in grammar.statements(min(100, int(count) - counts.total())):
+            theirs = result(oracle, sql.replace(OWN_COLUMN, "properties::jsonb"))
             # It is none of PostgreSQL's expressions, so our own dialect applies.
             if isinstance(theirs, str) and theirs.startswith(("42", "0A")):
                 continue
             ours = result(node, sql)
             if isinstance(ours, str):
-                outcome = "different" if ours.startswith(("XX", "57", "08")) else "failed" if isinstance(theirs, str) else "refused"
+                # The grammar has only functions that the node has, so it has given one other operands than PostgreSQL.
+                is_misread = "no function" in ours and not isinstance(theirs, str)
+                outcome = "different" if is_misread or ours.startswith(("XX", "57", "08")) else "failed" if isinstance(theirs, str) else "refused"
                 refusals[re.sub(r"'[^']*'|\d+", "", ours)[:110]] += outcome == "refused"
             elif isinstance(theirs, str):
                 # SQL does not say which parts are computed, if the result does not depend on them.

@@ -25,8 +25,8 @@ EVENTS = make_events(random.Random(0))
 Connection = psycopg.Connection[Any]
 
 
-def post(path: str, body: Any) -> bytes:
-    headers = {"Content-Type": "application/json", "Authorization": f"Bearer {ADMIN}", "X-Scope-OrgID": "acme"}
+def post(path: str, body: Any, tenant: str = "acme") -> bytes:
+    headers = {"Content-Type": "application/json", "Authorization": f"Bearer {ADMIN}", "X-Scope-OrgID": tenant}
     with urllib.request.urlopen(urllib.request.Request(HTTP + path, json.dumps(body).encode(), headers), timeout=60) as response:
         return response.read()
 
@@ -171,6 +171,51 @@ def check_session(_: Connection) -> None:
     expect_equal([cursor.fetchone() for cursor in cursors], [(1,), (2,), (3,)])
 
 
+def check_our_dialect(_: Connection) -> None:
+    """Forms that have another value in PostgreSQL, or none."""
+    event = {"id": "e", "event_type": "track", "event_name": "Signup", "timestamp": "2024-02-29T12:00:00Z", "http_status": 200}
+    event["properties"] = {"page": "p1", "order": "7", "n": 7, "items": [{"sku": "A"}, 3]}
+    event["context"] = {"page": {"path": "/cart"}, "resource": {"service.name": "web"}, "a.b": "key", "a": {"b": "path"}}
+    post("/v1/native", [event], "dialect")
+    connection, february = connect(ADMIN, "dialect"), dt.datetime(2024, 2, 1, tzinfo=dt.UTC)
+    for sql, expected in [
+        ("properties->'items'->0->>'sku'", "A"),
+        ("""'[{"a":1}]'::jsonb->0->>'a'""", "1"),
+        ("'x' || properties->'items'->>1", "x3"),
+        ("properties->>'order'::int + 1", 8),
+        ("properties->'items'->>(http_status / 200)", "3"),
+        ("context->>'page.path'", "/cart"),
+        ("context->'page.path'", "/cart"),
+        ("context->>'resource.service.name'", "web"),
+        ("context->>'a.b'", "key"),
+        ("context::jsonb->>'page.path'", None),
+        ("properties->'items'", [{"sku": "A"}, 3]),
+        ("properties->'page' = 'p1'", True),
+        ("""properties->'page' = '"p1"'""", True),
+        ("properties->'order' = '7' AND properties->'n' = '7.0' AND properties->'n' <> '8'", True),
+        ("properties->'items'->0->'sku' IN ('A', 'B') AND properties->'n' > 6.5 AND properties->'page' LIKE 'p_'", True),
+        ("upper(properties->'page') || coalesce(properties->'none', '!')", "P1!"),
+        ("(properties->'order')::int", 7),
+        ("max(properties->'page')", "p1"),
+        ("sum(http_status)", 200),
+        ("sum(DISTINCT http_status) OVER (ROWS 1 PRECEDING)", 200),
+        ("sum(http_status) / 400", Decimal("0.50000000000000000000")),
+        ("sum(http_status + 9223372036854775000)::numeric", Decimal(9223372036854775200)),
+        ("date_bin(INTERVAL '1 month', timestamp, '2020-01-01')", february),
+        ("date_bin(INTERVAL '1 month', timestamp)", february),
+        ("to_timestamp('2024-02-01T00:00:00Z')", february),
+        (r"event_name ~ '\b(?P<first>\p{Lu})ignup\z'", True),
+        ("regexp_instr(event_name, 'g')", 3),
+        ("array_remove([id, 'a', id], id)", ["a"]),
+        ("string_to_array('1e2', id)", ["1", "2"]),
+        ("percentile_cont(http_status, 0.5) OVER ()", 200.0),
+    ]:
+        got = value(connection, f"SELECT {sql} FROM events")
+        expect_equal((got, type(got)), (expected, type(expected)), sql)
+    expect_equal(value(connection, "SELECT properties->%s = %s AND properties->'n' IN (%s) FROM events", ["page", "p1", "7"]), True)
+    expect_error(psycopg.Error, "|| of jsonb", value, connection, "SELECT context::jsonb || properties::jsonb ->> 'page' FROM events")
+
+
 def check_sqlalchemy(connection: Connection) -> None:
     engine = sqlalchemy.create_engine(f"postgresql+psycopg://anyone:{KEY}@{ADDRESS}/acme")
     inspector, tables = sqlalchemy.inspect(engine), sqlalchemy.MetaData()
@@ -292,7 +337,7 @@ def compare_random_statements(connection: Connection) -> int:
 
 
 CHECKS = {
-    "features": [check_keys, check_errors, check_parameters, check_types, check_session],
+    "features": [check_keys, check_errors, check_parameters, check_types, check_session, check_our_dialect],
     "catalogs": [check_sqlalchemy, check_grafana, check_own_names],
 }
 

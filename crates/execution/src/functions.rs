@@ -43,6 +43,8 @@ pub use window_funnel::WindowFunnel;
 
 /// Text of a value inside a JSON text.
 pub static JSON_GET: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| Arc::new(json_get::text()));
+/// The JSON of a value inside a JSON text.
+pub static JSON_RAW: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| Arc::new(json_get::raw()));
 /// A number inside a JSON text; null for everything that is none.
 pub static JSON_NUMBER: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| Arc::new(json_get::number()));
 /// The start of the calendar period that contains a time.
@@ -86,6 +88,7 @@ static SCALARS: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
     let shared = [
         &JSON_GET,
         &JSON_NUMBER,
+        &JSON_RAW,
         &json_syntax::JSON_EXTRACT,
         &TIME_BUCKET,
         &URL_HOST,

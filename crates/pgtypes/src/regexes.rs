@@ -46,16 +46,31 @@ fn escape(next: char, is_in_class: bool, out: &mut String) -> bool {
         ('s' | 'S' | 'w' | 'W' | 'n' | 'r' | 't' | 'f', _) | ('A', false) => {
             out.extend(['\\', next]);
         }
-        ('y', false) => out.push_str(r"\b"),
+        // PostgreSQL's `\b` is a backspace, and it has no `\z`. These mean the same as over HTTP.
+        ('y' | 'b', false) => out.push_str(r"\b"),
         ('Y', false) => out.push_str(r"\B"),
         ('m', false) => out.push_str(r"\b{start}"),
         ('M', false) => out.push_str(r"\b{end}"),
-        ('Z', false) => out.push('$'),
+        ('Z' | 'z', false) => out.push('$'),
         ('<' | '>', _) => out.push(next),
         _ if next.is_ascii_punctuation() || next == ' ' => out.extend(['\\', next]),
         _ => return false,
     }
     true
+}
+
+/// The members of a class such as `[:digit:]`.
+fn named_class(name: &str) -> Option<&'static str> {
+    Some(match name {
+        ":digit:" => "0-9",
+        ":alpha:" => r"\p{Alphabetic}",
+        ":alnum:" => r"\p{Alphabetic}0-9",
+        ":upper:" => r"\p{Uppercase}",
+        ":lower:" => r"\p{Lowercase}",
+        ":space:" => r"\s",
+        ":xdigit:" => "0-9a-fA-F",
+        _ => return None,
+    })
 }
 
 /// The pattern in the library's syntax, and whether it prefers the shortest match.
@@ -71,12 +86,12 @@ pub(crate) fn translate(pattern: &str, flags: &str) -> Result<(String, bool)> {
             pattern.len()
         ));
     }
-    if let Some(flag) = flags.chars().find(|flag| !"icg".contains(*flag)) {
+    if let Some(flag) = flags.chars().find(|flag| !"icgs".contains(*flag)) {
         return refused(&format!("the flag {flag}"));
     }
     let (mut rest, ignores_case) = match pattern.strip_prefix("(?i)") {
         Some(rest) => (rest, true),
-        None => (pattern, flags.trim_end_matches('g').ends_with('i')),
+        None => (pattern, flags.trim_end_matches(['g', 's']).ends_with('i')),
     };
     let mut out = String::from(if ignores_case { "(?i)" } else { "" });
     // The start of the class that is open, and the preference of the first quantifier.
@@ -90,23 +105,21 @@ pub(crate) fn translate(pattern: &str, flags: &str) -> Result<(String, bool)> {
                     return refused("a backslash at the end");
                 };
                 rest = &rest[next.len_utf8()..];
-                if !escape(next, class.is_some(), &mut out) {
+                let property = rest.strip_prefix('{').and_then(|it| it.split_once('}'));
+                if let ('p' | 'P', Some((name, after))) = (next, property) {
+                    out.extend([if next == 'p' { r"\p{" } else { r"\P{" }, name, "}"]);
+                    rest = after;
+                } else if !escape(next, class.is_some(), &mut out) {
                     return refused(&format!("\\{next}"));
                 }
             }
             ('[', Some(_)) if rest.starts_with([':', '.', '=']) => {
                 let (name, after) = rest.split_once(']').unwrap_or_default();
                 rest = after;
-                out.push_str(match name {
-                    ":digit:" => "0-9",
-                    ":alpha:" => r"\p{Alphabetic}",
-                    ":alnum:" => r"\p{Alphabetic}0-9",
-                    ":upper:" => r"\p{Uppercase}",
-                    ":lower:" => r"\p{Lowercase}",
-                    ":space:" => r"\s",
-                    ":xdigit:" => "0-9a-fA-F",
-                    _ => return refused(&format!("[{name}]")),
-                });
+                let Some(members) = named_class(name) else {
+                    return refused(&format!("[{name}]"));
+                };
+                out.push_str(members);
             }
             ('-', Some(_)) if rest.starts_with('-') => return refused("-- in a class"),
             (']', Some(_)) if !is_first => {
@@ -122,7 +135,10 @@ pub(crate) fn translate(pattern: &str, flags: &str) -> Result<(String, bool)> {
             ('(', None) => {
                 depth += 1;
                 out.push('(');
-                if let Some(after) = rest.strip_prefix('?') {
+                let named = rest.strip_prefix("?P<").and_then(|it| it.split_once('>'));
+                if let Some((_name, after)) = named {
+                    rest = after;
+                } else if let Some(after) = rest.strip_prefix('?') {
                     let Some(after) = after.strip_prefix(':') else {
                         return refused("(?");
                     };
@@ -134,12 +150,9 @@ pub(crate) fn translate(pattern: &str, flags: &str) -> Result<(String, bool)> {
                 out.push_str(r"\{");
             }
             ('*' | '+' | '?' | '{', None) => {
+                let end = (character == '{').then(|| rest.find('}')).flatten();
                 let bounds;
-                (bounds, rest) = rest.split_at(if character == '{' {
-                    rest.find('}').map_or(0, |at| at + 1)
-                } else {
-                    0
-                });
+                (bounds, rest) = rest.split_at(end.map_or(0, |at| at + 1));
                 let lazy;
                 (lazy, rest) = rest.split_at(usize::from(rest.starts_with('?')));
                 if rest.starts_with(['*', '+', '?']) {

@@ -29,7 +29,7 @@ async fn read_with_python(mode: &str, argument: &str) -> Value {
 
 #[tokio::test]
 async fn psycopg_logs_in_binds_and_reads_all_types() {
-    assert_eq!(read_with_python("features", "").await, 5);
+    assert_eq!(read_with_python("features", "").await, 6);
 }
 
 #[tokio::test]

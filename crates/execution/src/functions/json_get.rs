@@ -12,8 +12,15 @@ use datafusion::logical_expr::{
 };
 use watershed_lake::json_path;
 
+const RAW: &str = "_json_raw";
+
 pub(super) fn text() -> ScalarUDF {
     JsonGet::new("json_get", DataType::Utf8).into()
+}
+
+/// The value as it was written, so a string has its quotes.
+pub(super) fn raw() -> ScalarUDF {
+    JsonGet::new(RAW, DataType::Utf8).into()
 }
 
 pub(super) fn number() -> ScalarUDF {
@@ -62,6 +69,7 @@ impl ScalarUDFImpl for JsonGet {
         let found = all_found(json, path);
         let values: ArrayRef = match self.returns {
             DataType::Float64 => numbers(found),
+            _ if self.name == RAW => Arc::new(found.collect::<StringArray>()),
             _ => texts(found),
         };
         Ok(ColumnarValue::Array(values))

@@ -136,7 +136,7 @@ impl ScalarUDFImpl for JsonExtract {
 }
 
 /// Turns `$.a."b.c"[0]` into `a.b.c.0`. Other paths, such as `$browser`, stay as they are.
-pub(crate) fn dotted(path: &str) -> Result<String> {
+pub fn dotted(path: &str) -> Result<String> {
     if path != "$" && !path.starts_with("$.") && !path.starts_with("$[") {
         return Ok(path.to_owned());
     }

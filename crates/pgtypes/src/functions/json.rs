@@ -11,9 +11,9 @@ const STEPS_MAX: usize = 1 << 22;
 
 #[rustfmt::skip]
 pub(super) const ALL: &[Entry] = &[
-    ("->", "$json text -> $json; $json int4 -> $json; text text -> jsonb; text int4 -> jsonb", Some(value)),
+    ("->", "$json text -> $json; $json int4 -> $json; text int4 -> jsonb", Some(value)),
     ("#>", "$json text[] -> $json; text text[] -> jsonb", Some(value)),
-    ("->>", "$json text -> text; $json int4 -> text; text text -> text; text int4 -> text", Some(|row| ok(json::as_text(find(row)?)?))),
+    ("->>", "$json text -> text; $json int4 -> text; text int4 -> text", Some(|row| ok(json::as_text(find(row)?)?))),
     ("#>>", "$json text[] -> text; text text[] -> text", Some(|row| ok(json::as_text(find(row)?)?))),
     ("@>", "jsonb jsonb -> bool", Some(|row| contains(row.text(0), row.text(1)))),
     ("<@", "jsonb jsonb -> bool", Some(|row| contains(row.text(1), row.text(0)))),

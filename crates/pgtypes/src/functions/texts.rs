@@ -60,9 +60,7 @@ pub(super) const ALL: &[Entry] = &[
         row.matches("g", |_| count += 1)?;
         ok(count)
     })),
-    ("regexp_count regexp_instr", "text text int4 -> int4; text text int4 text -> int4", Some(no_positions)),
-    ("regexp_instr", "text text -> int4; text text int4 int4 -> int4", Some(no_positions)),
-    ("regexp_replace", "text text text int4 -> text", Some(no_positions)),
+    ("regexp_replace", "text text text int4 -> text", Some(|_| fail("regexp_replace is not supported with a position"))),
 
     ("encode", "bytea text -> text", Some(encode)),
     ("decode", "text text -> bytea", Some(decode)),
@@ -201,10 +199,6 @@ fn regexp_replace<'a>(row: &Row<'a>) -> Result<Value<'a>> {
         }
     })?;
     ok(out + &text[copied..])
-}
-
-fn no_positions<'a>(_: &Row<'a>) -> Result<Value<'a>> {
-    fail("positions are not supported in the functions of regular expressions")
 }
 
 fn encode<'a>(row: &Row<'a>) -> Result<Value<'a>> {

@@ -27,7 +27,19 @@ pub(super) fn insert(statement: &mut Statement) -> Result<(), QueryError> {
             _ => {}
         }
         Ok(())
-    })
+    })?;
+    if let Statement::Query(query) = statement
+        && let SetExpr::Select(select) = &mut *query.body
+    {
+        for sum in values(select).filter(|value| has_mark(value, Mark::Planned("sum"))) {
+            *sum = marked(Mark::Sum, take(sum));
+        }
+    }
+    Ok(())
+}
+
+fn has_mark(expr: &Expr, mark: Mark<'_>) -> bool {
+    matches!(expr, Expr::BinaryOp { op: BinaryOperator::Custom(own), .. } if *own == mark.to_string())
 }
 
 fn before_select(select: &mut Select) {
@@ -82,6 +94,14 @@ fn after_expr(expr: &mut Expr) -> Result<(), QueryError> {
     }) = expr
     {
         unmark_frame(window);
+    }
+    // These are the rows of `ANY (SELECT …)`, and no value.
+    if let Expr::AnyOp { right, .. } | Expr::AllOp { right, .. } = expr
+        && has_mark(right, Mark::Planned(""))
+        && let Expr::BinaryOp { left: rows, .. } = &mut **right
+        && matches!(**rows, Expr::Subquery(_))
+    {
+        **right = take(rows);
     }
     mark(expr)
 }
@@ -185,6 +205,20 @@ fn mark(expr: &mut Expr) -> Result<(), QueryError> {
                 .map(str::to_owned) =>
         {
             marked(Mark::Cast("numeric"), tree::text(digits))
+        }
+        Expr::BinaryOp {
+            left,
+            op: BinaryOperator::StringConcat,
+            right,
+        } if ["->", "->>", "#>", "#>>"]
+            .into_iter()
+            .any(|arrow| has_mark(right, Mark::Operator(arrow))) =>
+        {
+            pair(
+                take(left),
+                Mark::Operator(typing::CONCAT_ARROW),
+                take(right),
+            )
         }
         Expr::BinaryOp { left, op, right } => {
             pair(take(left), Mark::Operator(&op.to_string()), take(right))

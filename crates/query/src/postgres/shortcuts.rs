@@ -109,7 +109,7 @@ fn time_bound(expr: &Expr) -> Option<Expr> {
     }
 }
 
-/// For `column ->> 'a.b' = 'text'` in a filter, adds the same with `json_get`, which it implies. Files
+/// For `column::jsonb ->> 'a.b' = 'text'` in a filter, adds the same with `json_get`, which it implies. Files
 /// have columns and indexes for that.
 pub(super) fn add_paths(filter: &mut Expr) {
     let Expr::BinaryExpr(test) = filter else {
@@ -123,10 +123,7 @@ pub(super) fn add_paths(filter: &mut Expr) {
     let is_word =
         |value: &str| value.starts_with(|first: char| first.is_alphabetic() || first == '/');
     if let (Operator::Eq, Some([document, key])) = (test.op, call(&test.left, "->>"))
-        && let document @ Expr::Column(_) = call(document, "::").map_or(document, |[column]| column)
-        && Call::of(&test.left).is_some_and(|(function, own)| {
-            function.arguments()[0] == Type::Text || own[0] != *document
-        })
+        && let Some([document @ Expr::Column(_)]) = call(document, "::")
         && text(key).is_some()
         && text(&test.right).is_some_and(is_word)
     {

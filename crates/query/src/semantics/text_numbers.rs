@@ -33,7 +33,7 @@ pub(crate) fn read_paths_as_numbers(expr: &mut Expr, schema: &DFSchema) {
 }
 
 fn is_path(expr: &Expr) -> bool {
-    matches!(expr, Expr::ScalarFunction(call) if matches!(call.name(), "json_get" | "json_extract"))
+    matches!(expr, Expr::ScalarFunction(call) if matches!(call.name(), "json_get" | "json_extract" | "pg_->>"))
 }
 
 /// Whether this may be an integer that a double cannot tell from its neighbours, such as an id.

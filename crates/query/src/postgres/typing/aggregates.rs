@@ -5,12 +5,14 @@ use arrow::datatypes::DataType;
 use datafusion::common::{Result, not_impl_err};
 use datafusion::execution::FunctionRegistry as _;
 use datafusion::logical_expr::{Expr, SortExpr, WindowFunctionDefinition, cast, lit};
+use watershed_pgtypes::Function;
 use watershed_pgtypes::Type::{
     self, Bool, Float4, Float8, Int2, Int4, Int8, Interval, Numeric, Text,
 };
 
 use super::calls::engine;
 use super::{Typed, Typing};
+use crate::functions::postgres::Call;
 use crate::functions::{self, Internal};
 
 const VARIANCES: [&str; 6] = [
@@ -81,6 +83,9 @@ impl Typing<'_> {
             },
             self.all_typed(arguments)?,
         );
+        if matches!(name, "min" | "max") && arguments.len() == 1 {
+            arguments = vec![self.text_of_path(arguments.remove(0))?];
+        }
         let kind = arguments.first().map_or(Type::Unknown, |value| value.kind);
         match (name, arguments.len()) {
             ("sum" | "avg", 1) if kind.is_number() || matches!(kind, Interval | Type::Time) => {
@@ -93,9 +98,18 @@ impl Typing<'_> {
                 let (ordered, stored) = self.ordered(arguments.remove(0))?;
                 self.of_ordered(call.of(name, ordered)?, stored, kind)
             }
-            ("min" | "max", 1) if matches!(kind, Type::Array(_) | Type::Json | Type::Jsonb) => {
+            ("min" | "max", 1)
+                if matches!(
+                    kind,
+                    Type::Json | Type::Jsonb | Type::Array(Interval | Type::Json | Type::Jsonb)
+                ) =>
+            {
                 not_impl_err!("{name} of {}", kind.name())
             }
+            ("min" | "max", 1) if kind == Numeric.array() => {
+                Ok(call.with(self.all_plain(arguments)?))
+            }
+            ("percentile_cont", 2) if call.is_window() => Ok(call.with(self.all_plain(arguments)?)),
             ("percentile_cont" | "percentile_disc", 2) => call.percentile(
                 name == "percentile_disc",
                 arguments.remove(0),
@@ -139,6 +153,16 @@ impl Typing<'_> {
         }
     }
 
+    /// A sum of `bigint` is `numeric` while it is computed with, and is sent as `bigint`.
+    pub(super) fn sent_sum(self, sum: Expr) -> Result<Expr> {
+        let is_widened =
+            |function: Function| function.name() == "::" && function.result() == Numeric;
+        match Call::of(&sum).is_some_and(|(function, _)| is_widened(function)) {
+            true => self.cast(Typed::new(sum, Numeric), Int8),
+            false => Ok(sum),
+        }
+    }
+
     /// The value in a type that DataFusion sorts as PostgreSQL sorts it, and that type.
     fn ordered(self, value: Typed) -> Result<(Expr, Type)> {
         match value.kind {
@@ -169,6 +193,10 @@ impl Typing<'_> {
 }
 
 impl Aggregate<'_> {
+    fn is_window(&self) -> bool {
+        matches!(self.node, Expr::WindowFunction(_))
+    }
+
     fn with(mut self, arguments: Vec<Expr>) -> Expr {
         match &mut self.node {
             Expr::AggregateFunction(call) => call.params.args = arguments,
@@ -219,6 +247,10 @@ impl Aggregate<'_> {
         let exact = |sum| typing.cast(typing.typed(sum)?, Numeric);
         Ok(match value.kind {
             Int2 | Int4 => Typed::new(self.of("sum", typing.cast(value, Int8)?)?, Int8),
+            // DataFusion has no distinct sum of decimals in a moving frame.
+            Int8 if self.is_distinct && self.is_window() => {
+                Typed::new(exact(self.of("sum", value.expr)?)?, Numeric)
+            }
             Int8 => {
                 // DataFusion takes windows for unlike if it has simplified only one of them.
                 let wide = DataType::Decimal128(20, 0);
@@ -281,10 +313,8 @@ impl Aggregate<'_> {
     fn variance(&self, name: &str, value: Typed) -> Result<Expr> {
         let (typing, is_sample, is_root) =
             (self.typing, !name.ends_with("pop"), name.starts_with("std"));
-        if matches!(value.kind, Float4 | Float8) {
+        if matches!(value.kind, Float4 | Float8) || self.is_distinct {
             return self.of_doubles(if name == "variance" { "var" } else { name }, value);
-        } else if self.is_distinct {
-            return not_impl_err!("DISTINCT in {name} of integers or numerics");
         }
         let numeric = || {
             Ok::<_, datafusion::error::DataFusionError>((

@@ -62,7 +62,7 @@ impl Typing<'_> {
             _ if arguments.iter().any(is_nested)
                 || matches!(name, "array_dims" | "array_ndims") =>
             {
-                not_impl_err!("{name} of several dimensions")
+                self.as_over_http(name, arguments)
             }
             "array" => {
                 let (all, kind) = self.unified(arguments)?;
@@ -90,6 +90,22 @@ impl Typing<'_> {
         }
     }
 
+    /// DataFusion's function, for arguments with which we cannot imitate PostgreSQL's.
+    fn as_over_http(self, name: &str, mut arguments: Vec<Typed>) -> Result<Expr> {
+        if name == "<@" {
+            arguments.reverse();
+        }
+        let name = match name {
+            "||" => "array_concat",
+            "@>" | "<@" => "array_has_all",
+            "&&" => "array_has_any",
+            "array_remove" => "array_remove_all",
+            "array_replace" => "array_replace_all",
+            other => other,
+        };
+        engine(name, self.all_plain(arguments)?)
+    }
+
     /// A function of arrays and single values, all of one type.
     fn of_elements(self, name: &str, arguments: Vec<Typed>) -> Result<Expr> {
         let Some(kind) = Type::common(
@@ -98,7 +114,7 @@ impl Typing<'_> {
                 .take(if name == "array_replace" { 3 } else { 2 })
                 .map(|one| element(one.kind)),
         ) else {
-            return not_impl_err!("{name} of different types");
+            return self.as_over_http(name, arguments);
         };
         let kind = if kind == Type::Unknown {
             Type::Text
@@ -148,22 +164,19 @@ impl Typing<'_> {
                 _ => Ok(joined),
             };
         }
-        if name == "<@" {
-            all.reverse();
-        }
         let has_no_null = |one: &Expr| match constants(one) {
             Some(all) => !all.iter().any(ScalarValue::is_null),
             None => one.as_literal().is_some_and(|value| !value.is_null()),
         };
         let is_searched = all.len() == 2 + usize::from(name == "array_replace")
-            && (has_no_null(&all[1]) || name == "&&" && has_no_null(&all[0]));
-        if !is_searched
-            || kind.has_key()
-            || matches!(kind, Type::Float4 | Type::Float8 | Type::Json)
-        {
-            return not_impl_err!(
-                "{name}, unless it searches for constants that are no NULL, fraction, interval or JSON"
-            );
+            && (has_no_null(&all[usize::from(name != "<@")])
+                || name == "&&" && has_no_null(&all[0]));
+        if matches!(kind, Type::Interval | Type::Json | Type::Jsonb) {
+            return not_impl_err!("{name} of {}", kind.array().name());
+        } else if !is_searched || kind.is_number() && !kind.is_integer() {
+            return self.as_over_http(name, self.all_typed(all)?);
+        } else if name == "<@" {
+            all.reverse();
         }
         match name {
             "@>" | "<@" => {
@@ -189,14 +202,8 @@ impl Typing<'_> {
         let mut positions = self.all_plain(parts)?;
         let is_positive =
             |one: &Expr| matches!(one.as_literal(), Some(ScalarValue::Int64(Some(1..))));
-        match &*name {
-            "array_element" if !is_positive(&positions[0]) => {
-                positions = vec![engine("greatest", vec![positions.remove(0), lit(0_i64)])?];
-            }
-            "array_slice" if !positions.iter().all(is_positive) => {
-                return not_impl_err!("a slice whose bounds are not positive constants");
-            }
-            _ => {}
+        if name == "array_element" && !is_positive(&positions[0]) {
+            positions = vec![engine("greatest", vec![positions.remove(0), lit(0_i64)])?];
         }
         Ok(call
             .func

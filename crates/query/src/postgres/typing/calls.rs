@@ -2,16 +2,17 @@
 
 use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::tree_node::{Transformed, TreeNode as _};
-use datafusion::common::{Result, not_impl_err, plan_datafusion_err, plan_err};
+use datafusion::common::{Result, ScalarValue, not_impl_err, plan_datafusion_err, plan_err};
 use datafusion::execution::FunctionRegistry as _;
 use datafusion::logical_expr::{Expr, ExprSchemable as _, Operator, binary_expr, cast, lit, when};
 use watershed_pgtypes::{Function, Type};
 
 use super::comparisons::comparison;
 use super::operands::null;
-use super::{SUBSCRIPT, Typed, Typing, arrays};
+use super::{CONCAT_ARROW, SUBSCRIPT, Typed, Typing, arrays};
+use crate::functions;
 use crate::functions::postgres::Call;
-use crate::functions::{self, JSON_GET};
+use crate::semantics::released;
 
 /// The functions that take any types.
 const GENERIC: [&str; 6] = [
@@ -58,6 +59,29 @@ fn engine_operator(name: &str) -> Option<Operator> {
     found.or(matches!(name, "#" | "XOR").then_some(BitwiseXor))
 }
 
+/// Whether only our dialect has a value for a call that has the types of one of PostgreSQL's.
+fn is_of_our_dialect(name: &str, arguments: &[Typed]) -> bool {
+    let mut texts = arguments.iter().map(Typed::text);
+    // Our imitations return NULL for NULL, which these two do not.
+    let may_be_null = |one: &Typed| {
+        one.constant().is_none_or(ScalarValue::is_null) && !matches!(one.expr, Expr::Placeholder(_))
+    };
+    match name {
+        "string_to_array" => arguments.iter().skip(1).any(may_be_null),
+        "array_to_string" => arguments.iter().skip(2).any(may_be_null),
+        "extract" | "date_part" => texts
+            .next()
+            .flatten()
+            .is_some_and(|unit| unit.starts_with("nanosecond")),
+        "to_timestamp" if arguments.len() == 1 => texts
+            .flatten()
+            .any(|time| time.trim().parse::<f64>().is_err()),
+        _ => {
+            name.starts_with("to_") && texts.skip(1).flatten().any(|pattern| pattern.contains('%'))
+        }
+    }
+}
+
 impl Typing<'_> {
     pub(super) fn operator(self, name: &str, left: Typed, right: Typed) -> Result<Expr> {
         use Type::{Array, Bytea, Jsonb, Text, Unknown};
@@ -65,12 +89,27 @@ impl Typing<'_> {
             return self.compare(operator, left, right);
         }
         match (name, left.kind, right.kind) {
+            // PostgreSQL would apply the arrow to both.
+            (CONCAT_ARROW, Jsonb, _) if !left.is_path() => {
+                not_impl_err!("|| of jsonb; put brackets around the arrow after it")
+            }
+            (CONCAT_ARROW, ..) => self.operator("||", left, right),
             ("||" | "@>" | "<@" | "&&", Array(_), _) | ("||" | "@>" | "<@" | "&&", _, Array(_)) => {
                 self.of_arrays(name, vec![left, right])
             }
-            ("||", Jsonb | Bytea, Jsonb | Bytea | Unknown) | ("||", Unknown, Jsonb | Bytea) => {
-                not_impl_err!("|| of jsonb or bytea")
+            ("||", Jsonb | Unknown, Jsonb | Unknown) if left.is_path() || right.is_path() => {
+                let is_other = |one: &Typed| one.kind == Jsonb && !one.is_path();
+                if is_other(&left) || is_other(&right) {
+                    return not_impl_err!("|| of jsonb");
+                }
+                self.operator(name, self.text_of_path(left)?, self.text_of_path(right)?)
             }
+            ("||", Jsonb, Jsonb | Unknown) | ("||", Unknown, Jsonb) => not_impl_err!("|| of jsonb"),
+            ("||", Bytea, Bytea | Unknown) | ("||", Unknown, Bytea) => Ok(binary_expr(
+                self.cast(left, Bytea)?,
+                Operator::StringConcat,
+                self.cast(right, Bytea)?,
+            )),
             ("||", ..) => Ok(binary_expr(
                 self.cast(left, Text)?,
                 Operator::StringConcat,
@@ -85,21 +124,10 @@ impl Typing<'_> {
                 } else {
                     Operator::RegexMatch
                 };
-                Ok(binary_expr(self.cast(left, Text)?, operator, pattern))
+                let text = self.cast(self.text_of_path(left)?, Text)?;
+                Ok(binary_expr(text, operator, pattern))
             }
-            // For such a key, `json_get` has the same value, and files have columns and indexes for it.
-            ("->>", Text, Text | Unknown)
-                if right
-                    .text()
-                    .is_some_and(|key| !key.contains('.') && key.parse::<usize>().is_err()) =>
-            {
-                Ok(JSON_GET.call(vec![left.expr, right.expr]))
-            }
-            ("->" | "->>", Text, Text | Unknown)
-                if right.text().is_some_and(|key| key.starts_with("$.")) =>
-            {
-                engine("json_extract", vec![left.expr, right.expr])
-            }
+            ("->" | "->>", ..) => self.arrow(name, left, right),
             _ => self.call(name, vec![left, right]),
         }
     }
@@ -118,27 +146,9 @@ impl Typing<'_> {
             let texts = self.cast(arguments.remove(0), Type::Text.array())?;
             arguments.insert(0, Typed::new(texts, Type::Text.array()));
         }
-        // With NULL for these, PostgreSQL has a value.
-        let may_be_null = |one: &Typed| {
-            one.constant()
-                .is_none_or(datafusion::common::ScalarValue::is_null)
-                && !matches!(one.expr, Expr::Placeholder(_))
-        };
-        if arguments
-            .iter()
-            .skip(if name == "string_to_array" { 1 } else { 2 })
-            .any(may_be_null)
-            && matches!(name, "string_to_array" | "array_to_string")
-        {
-            return not_impl_err!(
-                "{name} with a delimiter or a text for NULL that is no constant text"
-            );
-        }
-        let has_percent =
-            |pattern: &Typed| pattern.text().is_some_and(|pattern| pattern.contains('%'));
         let types = Vec::from_iter(arguments.iter().map(|one| one.kind));
-        let function = Function::resolve(name, &types)
-            .filter(|_| !(name.starts_with("to_") && arguments.iter().skip(1).any(has_percent)));
+        let function =
+            Function::resolve(name, &types).filter(|_| !is_of_our_dialect(name, &arguments));
         let Some(function) = function else {
             return self.of_our_dialect(name, arguments);
         };
@@ -147,8 +157,13 @@ impl Typing<'_> {
             .zip(function.arguments())
             .map(|(one, kind)| self.cast(one, *kind));
         let mut arguments = arguments.collect::<Result<Vec<_>>>()?;
+        // PostgreSQL has no bins of months.
+        let has_months = name == "date_bin"
+            && matches!(arguments[0].as_literal(), Some(ScalarValue::IntervalMonthDayNano(Some(stride))) if stride.months != 0);
         Ok(match engine_operator(name) {
-            _ if !function.is_of_engine() => Call::new(function, self.planner.zone).with(arguments),
+            _ if !function.is_of_engine() && !has_months => {
+                Call::new(function, self.planner.zone).with(arguments)
+            }
             Some(operator) => binary_expr(arguments.remove(0), operator, arguments.remove(0)),
             None => {
                 let call = engine(name, arguments)?;
@@ -159,15 +174,14 @@ impl Typing<'_> {
 
     /// A call for which PostgreSQL has no function.
     fn of_our_dialect(self, name: &str, arguments: Vec<Typed>) -> Result<Expr> {
+        if arguments.iter().any(Typed::is_path) {
+            let texts = arguments.into_iter().map(|one| self.text_of_path(one));
+            return self.call(name, texts.collect::<Result<_>>()?);
+        }
         let types = Vec::from_iter(arguments.iter().map(|one| one.kind.name())).join(", ");
         let missing = || plan_datafusion_err!("no function {name} for ({types}); add casts");
         // PostgreSQL has functions for these that we lack.
-        let is_special = |one: &Typed| {
-            matches!(
-                one.kind,
-                Type::Bytea | Type::Json | Type::Jsonb | Type::Array(_)
-            )
-        };
+        let is_special = |one: &Typed| matches!(one.kind, Type::Bytea | Type::Json | Type::Jsonb);
         if arguments.iter().any(is_special) {
             return Err(missing());
         }
@@ -178,7 +192,15 @@ impl Typing<'_> {
                 operator,
                 arguments.remove(0),
             )),
-            _ => self.in_zone(engine(name, arguments).map_err(|_unknown| missing())?),
+            _ if name == "extract" => self.in_zone(engine("date_part", arguments)?),
+            _ if name == "to_timestamp" => {
+                Ok(cast(engine(name, arguments)?, Type::Timestamptz.arrow()))
+            }
+            _ => {
+                let mut call = engine(name, arguments).map_err(|_unknown| missing())?;
+                released::keep_doubles(&mut call, self.schema);
+                self.in_zone(call)
+            }
         }
     }
 

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use datafusion::common::{Result, ScalarValue, not_impl_err, plan_err};
+use datafusion::common::{Result, ScalarValue, plan_err};
 use datafusion::logical_expr::{
     Case, Expr, LogicalPlan, Operator, Projection, Subquery, binary_expr, lit,
 };
 use watershed_pgtypes::{Numeric, Type};
 
-use super::{Typed, Typing};
+use super::{Typed, Typing, paths};
 use crate::postgres::unions;
 
 pub(super) fn comparison(name: &str) -> Option<Operator> {
@@ -24,16 +24,19 @@ pub(super) fn comparison(name: &str) -> Option<Operator> {
 
 impl Typing<'_> {
     pub(super) fn compare(self, operator: Operator, left: Typed, right: Typed) -> Result<Expr> {
+        let left = self.beside(left, &right)?;
+        let right = self.beside(right, &left)?;
+        if matches!(operator, Operator::Eq | Operator::NotEq) {
+            let is_negated = operator == Operator::NotEq;
+            if left.is_path() && right.text().is_some() {
+                return self.is_in(left, vec![right], is_negated);
+            } else if right.is_path() && left.text().is_some() {
+                return self.is_in(right, vec![left], is_negated);
+            }
+        }
         let left = self.whole_beside(left, right.kind)?;
         let right = self.whole_beside(right, left.kind)?;
         let shared = left.kind.shared_with(right.kind);
-        let is_order = matches!(
-            operator,
-            Operator::Lt | Operator::LtEq | Operator::Gt | Operator::GtEq
-        );
-        if is_order && matches!(shared, Some(Type::Array(_))) {
-            return not_impl_err!("{operator} of arrays");
-        }
         Ok(binary_expr(
             self.compared(left, shared)?,
             operator,
@@ -59,7 +62,7 @@ impl Typing<'_> {
 
     /// An operand in the type that all share. Without one, it is compared as over HTTP.
     fn compared(self, value: Typed, shared: Option<Type>) -> Result<Expr> {
-        match shared {
+        match shared.filter(|kind| *kind != Type::Numeric.array()) {
             Some(kind) => self.key(value, kind),
             None => self.plain(value),
         }
@@ -88,7 +91,14 @@ impl Typing<'_> {
         {
             return plan_err!("IN of a real with other numbers; cast them to one type");
         }
-        let mut all = self.all_compared([value].into_iter().chain(list).collect())?;
+        let value = list
+            .iter()
+            .try_fold(value, |value, one| self.beside(value, one))?;
+        let mut all = self.beside_each_other([value].into_iter().chain(list).collect())?;
+        if all[0].is_path() {
+            all.extend(paths::strings_of(&all[1..]));
+        }
+        let mut all = self.all_compared(all)?;
         Ok(all.remove(0).in_list(all, is_negated))
     }
 
@@ -116,7 +126,7 @@ impl Typing<'_> {
                     return plan_err!("the pattern of LIKE must not end with a backslash");
                 }
                 (like.expr, like.pattern) = (
-                    Box::new(self.cast(text, Type::Text)?),
+                    Box::new(self.cast(self.text_of_path(text)?, Type::Text)?),
                     Box::new(self.cast(pattern, Type::Text)?),
                 );
                 Ok(Expr::Like(like))
@@ -191,6 +201,7 @@ impl Typing<'_> {
             Expr::Column(column.clone()),
         );
         let own = inner.typed(column.clone())?;
+        let value = self.beside(value, &own)?;
         let shared = value.kind.shared_with(own.kind);
         let (value, own) = (self.compared(value, shared)?, inner.compared(own, shared)?);
         if own == column {

@@ -135,6 +135,13 @@ impl Typing<'_> {
 
     pub(in crate::postgres) fn cast(self, value: Typed, to: Type) -> Result<Expr> {
         use Type::{Array, Bool, Float8, Numeric, Other, Text, Unknown};
+        if value.is_path() && (Bool..=Type::Interval).contains(&to) {
+            let text = self.text_of_path(value)?;
+            return match to.is_integer() {
+                true => self.cast(Typed::new(self.cast(text, Numeric)?, Numeric), to),
+                false => self.cast(text, to),
+            };
+        }
         let Typed {
             expr,
             kind: from,
@@ -217,6 +224,7 @@ impl Typing<'_> {
 
     /// An operand for DataFusion's own operators and functions, as it would be over HTTP.
     pub(super) fn plain(self, value: Typed) -> Result<Expr> {
+        let value = self.text_of_path(value)?;
         let to = match value.kind {
             Type::Int2 | Type::Int4 if value.constant().is_some() => Type::Int8,
             Type::Numeric if value.arrow == DataType::UInt64 => return Ok(value.expr),
@@ -265,6 +273,7 @@ impl Typing<'_> {
 
     /// Casts all to their common type, if they have one, and otherwise leaves that to DataFusion.
     pub(super) fn unified(self, all: Vec<Typed>) -> Result<(Vec<Expr>, Option<Type>)> {
+        let all = self.beside_each_other(all)?;
         let Some(common) = Type::common(all.iter().map(|value| value.kind)) else {
             return Ok((self.all_plain(all)?, None));
         };

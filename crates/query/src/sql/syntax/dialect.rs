@@ -17,12 +17,27 @@ pub(super) struct EventsDialect {
     /// The parser tries several readings of nested expressions, which can take exponential time.
     steps_left: Cell<usize>,
     is_postgres: bool,
+    key: Cell<Key>,
+}
+
+/// Where the parser is, as seen from the key of a JSON arrow over PostgreSQL's protocol.
+///
+/// An arrow binds most tightly to its left, as over our other protocols. Its key reaches as far as
+/// in PostgreSQL, and ends at the next arrow, so that a chain applies from left to right.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Key {
+    /// Also inside the brackets of a key's operand.
+    Outside,
+    Inside,
+    /// At the start of an operand of a key.
+    Operand,
 }
 
 impl EventsDialect {
     pub(super) fn for_tokens(tokens: usize, is_postgres: bool) -> Self {
         Self {
             is_postgres,
+            key: Cell::new(Key::Outside),
             steps_left: Cell::new(50_000 + 16 * tokens),
         }
     }
@@ -42,20 +57,26 @@ impl EventsDialect {
             .set(left.ok_or(ParserError::RecursionLimitExceeded)?);
         Ok(())
     }
+
+    fn with_key<T>(&self, key: Key, parse: impl FnOnce() -> T) -> T {
+        let outer = self.key.replace(key);
+        let parsed = parse();
+        self.key.set(outer);
+        parsed
+    }
 }
 
-/// Whether PostgreSQL has no other value for the arrow that comes next if it binds most tightly, as
-/// in `'a' || b ->> 'c'` and `b ->> 'c'::int`. It refuses both, and our other protocols do not.
-fn has_plain_key(parser: &Parser) -> bool {
-    let is_cast_to_text = parser.peek_nth_token_ref(2).token == Token::DoubleColon
-        && ["text", "varchar"].contains(
-            &&*parser
-                .peek_nth_token_ref(3)
-                .token
-                .to_string()
-                .to_lowercase(),
-        );
-    matches!(&parser.peek_nth_token_ref(1).token, Token::SingleQuotedString(key) if key.parse::<i32>().is_err())
+fn is_arrow(token: &Token) -> bool {
+    use Token::{Arrow, HashArrow, HashLongArrow, LongArrow};
+    matches!(token, Arrow | LongArrow | HashArrow | HashLongArrow)
+}
+
+/// Whether the next token is all of a key, as in `b ->> 'c'::int`, which PostgreSQL refuses.
+fn is_plain_key(parser: &Parser) -> bool {
+    let token = |at| &parser.peek_nth_token_ref(at).token;
+    let is_cast_to_text = *token(1) == Token::DoubleColon
+        && ["text", "varchar"].contains(&&*token(2).to_string().to_lowercase());
+    matches!(token(0), Token::SingleQuotedString(key) if key.parse::<i32>().is_err())
         && !is_cast_to_text
 }
 
@@ -82,10 +103,25 @@ impl Dialect for EventsDialect {
         if let Err(error) = self.step() {
             return Some(Err(error));
         }
+        if self.key.get() == Key::Operand {
+            self.key.set(Key::Outside);
+            return None;
+        }
+        let is_in_key = self.key.get() == Key::Inside;
+        if self.is_postgres
+            && !is_in_key
+            && is_arrow(&parser.get_current_token().token)
+            && !is_plain_key(parser)
+        {
+            let precedence = self.prec_value(Precedence::PgOther);
+            return Some(self.with_key(Key::Inside, || parser.parse_subexpr(precedence)));
+        }
         let (op, precedence) = match parser.peek_token_ref().token {
             // `-2 ^ 2` is 4.
             Token::Minus => (UnaryOperator::Minus, Precedence::AtTz),
             Token::Tilde if self.is_postgres => (UnaryOperator::BitwiseNot, Precedence::PgOther),
+            Token::Plus if is_in_key => (UnaryOperator::Plus, Precedence::AtTz),
+            _ if is_in_key => return Some(self.with_key(Key::Operand, || parser.parse_prefix())),
             _ => return None,
         };
         parser.advance_token();
@@ -108,7 +144,8 @@ impl Dialect for EventsDialect {
             // `IS [NOT] DISTINCT FROM`, see `upstream::distinct_from`.
             Token::CustomBinaryOperator(name) if name.starts_with("IS") => Precedence::Is,
             // The generic dialect reads `a ->> 'b' = 'c'` as `a ->> ('b' = 'c')`.
-            Token::Arrow | Token::LongArrow if !self.is_postgres || has_plain_key(parser) => {
+            Token::Arrow | Token::LongArrow if !self.is_postgres => Precedence::DoubleColon,
+            arrow if self.is_postgres && is_arrow(arrow) && self.key.get() == Key::Outside => {
                 Precedence::DoubleColon
             }
             Token::Caret => return Some(Ok(self.prec_value(Precedence::MulDivModOp) + 1)),
