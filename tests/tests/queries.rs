@@ -3,6 +3,7 @@
 mod answers;
 mod fields;
 mod isolation;
+mod long;
 mod messages;
 mod node;
 mod priority;

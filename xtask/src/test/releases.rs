@@ -13,6 +13,7 @@ const NEED_BINARIES: &str = "(test(#operations::rolling::*)
     | test(=reading::error_statuses::upgrade_keeps_statuses_and_links_and_finds_no_new_error)
     | test(=operations::keys::long::key_committed_by_released_nodes_applies_after_their_upgrade)
     | test(=scripts::policy_upgrade)
+    | test(=queries::long::statements_have_the_results_of_each_release)
     | test(=scripts::long::usage_upgrade)
     | test(=lake::r2::long::tables_of_each_release_are_continued)
     | test(#long::upgrade::*) & binary(kubernetes)";

@@ -1,0 +1,87 @@
+"""Recognises the differences that the table "Corrected results" in docs/compatibility.md lists.
+
+The table says what was corrected, and after which release. This file adds only how the test finds each row.
+"""
+
+import re
+from dataclasses import dataclass
+from pathlib import Path
+
+PAGE = Path(__file__).resolve().parents[2] / "docs/compatibility.md"
+VALUES = "(rows|null)"
+# For the first cell of each row, pairs of patterns: for `RELEASE PROTOCOL TENANT: STATEMENT`, and for the start of a difference.
+PATTERNS: dict[str, list[tuple[str, str]]] = {
+    # 7679caa
+    "an alias with the name of a computed column": [
+        (r'^7679caa .*(shop: .* AS "\w+"|cases-definitions: .* AS http_route).* GROUP BY', "rows"),
+        (r'^6d4bc65 .* AS "person_id".* GROUP BY', "rows"),
+    ],
+    "`->` and `->>` on a JSON column": [(r"^7679caa PostgreSQL (shop|cases-[\w-]+): .*(properties|context)->", r"rows")],
+    "chains of arrows": [(r"^7679caa PostgreSQL expressions: .*(->|#>).*(->|#>)", "type|rows")],
+    "`to_timestamp` of a time, and `regexp_instr`": [
+        (r"^7679caa PostgreSQL calls: SELECT (to_timestamp\(timestamp|regexp_instr\(\w+, NULL)", "type|rows")
+    ],
+    "`sum` of `bigint`": [(r"^7679caa PostgreSQL .*\bsum\(", r"type: numeric -> int8|error: .*out of range")],
+    "texts in Arrow": [(" HTTP ", r"type: (list<item: )?(large_)?string(_view)?>? -> (list<item: )?string(_view)?>?$")],
+    "`power` of a decimal; `atan2`, `nanvl` and `trunc` of two integers": [
+        (r"calls: SELECT (pow(er)?\(CAST|(atan2|nanvl|trunc)\(bot_score, bot_score)", "type: .* -> (double|float8)|rows")
+    ],
+    "`log(x, x)`, `regexp_count`, `regexp_instr` and `replace`": [
+        (r"calls: SELECT (log\((\w+), \2\)|regexp_count\()", "null"),
+        (r"calls: SELECT (regexp_instr|replace)\(outcome_reason, ''", VALUES),
+    ],
+    "a time of day plus an interval": [(r" HTTP expressions: .*(TIME '|::time\b).* [-+] ", r"type|rows|error: .*Time64")],
+    # 6d4bc65
+    "PostgreSQL's types and values": [
+        (" PostgreSQL (?!shop)", "type|rows"),
+        (" PostgreSQL .*::text", "names: text"),
+        (r" PostgreSQL shop: SELECT (properties->'plan' |nullif\()", "type: text -> jsonb|rows"),
+        (r" PostgreSQL shop: SELECT \[1, ", r"type: int8(\[\])? -> int4"),
+    ],
+    "PostgreSQL's NULLs": [(r" PostgreSQL .*(regexp_count\(|ANY\(|ALL\(|\[\(?-\d|::jsonb?[ )]*->)", "null")],
+    "PostgreSQL's errors": [
+        (r" PostgreSQL ", r"error: .*(out of range|Arithmetic overflow|division by zero|has a logarithm|no square root)"),
+        (r" PostgreSQL expressions: ", r"error: .*(invalid input for (json|numeric)|Order by column out of bounds)"),
+        (r" PostgreSQL calls: SELECT trim\(", "error: .*btrim does not accept"),
+    ],
+    "forms that PostgreSQL's protocol refuses": [
+        (" PostgreSQL ", r"error: .*(char\(n\)|to_char: the pattern|several matches at one place|out of range for a (sum|power))"),
+        (r" PostgreSQL .*ORDER BY \(?(least|greatest)\(", "error: .*Plan: "),
+    ],
+    "`^`, `\\|`, `&`, `<<` and `>>`": [(r" \^ ", "names|type|rows")],
+    "differences of times, and a date plus an interval": [(r"(?i)(extract\(\w+ FROM d\)|(DATE '|make_date\().*interval)", "type|rows")],
+    "`DISTINCT` of NaN with a `LIMIT`": [(r"DISTINCT.*'NaN'.*LIMIT", "rows")],
+    # 6210f52
+    "keys with capitals": [(r"\b(properties|p|Properties)\.[\w.]*[A-Z]", "names|rows")],
+    "numbers in JSON strings": [(r"cases-json-paths: .*json_number", "rows")],
+    "`time_bucket` of a time with a zone": [(r"time_bucket\(.*AT TIME ZONE", "rows")],
+    "`IN` with a `CASE` among its elements": [(r"IN \((lower\()?CASE", "rows")],
+    # 0ec39cf
+    "integer overflow": [("", r"error: .*(Arithmetic|integer) overflow")],
+    "NaN and infinity in aggregates": [(r"(sum|avg|min|max)\(.*(Infinity|NaN|/ \(0\))", VALUES)],
+    "`SIMILAR TO`": [("SIMILAR TO", VALUES)],
+    "`-0.0`, and constants with 16 digits": [(r"metric_value|-duration_ms|nullif\(duration_ms|0\.\d{16}", VALUES)],
+    "NULL in conditions": [(r"NOT IN \(|IN \([^)]*NULL|NOT regexp_like|DISTINCT FROM", VALUES)],
+    "`INTERSECT ALL` and `EXCEPT ALL`": [("(INTERSECT|EXCEPT) ALL", "rows")],
+    "moving frames": [(r"\d PRECEDING", VALUES)],
+    "groups with a `LIMIT`, and groups of groups": [(r"cases-(groups|unique-keys): ", "rows")],
+    "ids in upper case, and repeated keys in JSON": [(r"cases-text-and-json: .*(trace_id|json_get\(')", VALUES)],
+}
+
+
+@dataclass
+class Correction:
+    form: str
+    # Those that may have the earlier result.
+    releases: list[str]
+
+    def explains(self, release: str, subject: str, difference: str) -> bool:
+        return release in self.releases and any(re.search(where, subject) and re.match(what, difference) for where, what in PATTERNS[self.form])
+
+
+def read(releases: list[str]) -> list[Correction]:
+    """The rows of the table. `releases` starts with the oldest."""
+    section = PAGE.read_text().split("\n## Corrected results\n")[1].split("\n## ")[0]
+    rows = re.findall(r"^\| (.+?) \| `(\w{7})` \| ", section, re.MULTILINE)
+    assert sorted(form for form, _ in rows) == sorted(PATTERNS), f"only in the table, or only here: {set(dict(rows)) ^ set(PATTERNS)}"
+    return [Correction(form, releases[: releases.index(last) + 1]) for form, last in rows]
