@@ -12,6 +12,14 @@ VALUES = "(rows|null)"
 # For the first cell of each row, pairs of patterns: for `RELEASE PROTOCOL TENANT: STATEMENT`, and for the start of a difference.
 PATTERNS: dict[str, list[tuple[str, str]]] = {
     # 7679caa
+    "aggregates with an order, a `FILTER` or `DISTINCT`": [
+        (r"(first_value|last_value|array_agg|string_agg)\([^()]* ORDER BY", f"{VALUES}|error: .*do not take DISTINCT")
+    ],
+    "window functions": [(r"cases-ordered-aggregates: .* OVER ", f"{VALUES}|names|error: .*is not defined here")],
+    "subqueries": [("cases-correlated: ", f"{VALUES}|error: .*refers to the outer query")],
+    "casts in conditions and orders": [(r"cases-rewrites: .*(CAST\(|::INT)", "rows")],
+    "orders of unions and after `OFFSET`": [(r"cases-rewrites: .*(OFFSET|UNION ALL.*ORDER BY)", "rows")],
+    "statements that were simplified too much": [(r"cases-rewrites: SELECT (DISTINCT a |n \+ 1|to_char|-\(|.*DISTINCT FROM)", VALUES)],
     "an alias with the name of a computed column": [
         (r'^7679caa .*(shop: .* AS "\w+"|cases-definitions: .* AS http_route).* GROUP BY', "rows"),
         (r'^6d4bc65 .* AS "person_id".* GROUP BY', "rows"),
