@@ -69,7 +69,7 @@ PATTERNS: dict[str, list[tuple[str, str]]] = {
     "NaN and infinity in aggregates": [(r"(sum|avg|min|max)\(.*(Infinity|NaN|/ \(0\))", VALUES)],
     "`SIMILAR TO`": [("SIMILAR TO", VALUES)],
     "`-0.0`, and constants with 16 digits": [(r"metric_value|-duration_ms|nullif\(duration_ms|0\.\d{16}", VALUES)],
-    "NULL in conditions": [(r"NOT IN \(|IN \([^)]*NULL|NOT regexp_like|DISTINCT FROM", VALUES)],
+    "NULL in conditions": [(r"NOT IN \(|IN \([^)]*NULL|regexp_like|DISTINCT FROM", VALUES)],
     "`INTERSECT ALL` and `EXCEPT ALL`": [("(INTERSECT|EXCEPT) ALL", "rows")],
     "moving frames": [(r"\d PRECEDING", VALUES)],
     "groups with a `LIMIT`, and groups of groups": [(r"cases-(groups|unique-keys): ", "rows")],

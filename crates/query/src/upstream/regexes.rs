@@ -1,6 +1,7 @@
-//! Keeps the optimizer from simplifying a regular expression with a literal backslash.
+//! Keeps the optimizer from simplifying two kinds of regular expressions.
 //!
-//! It would become the escape character of `LIKE`.
+//! It turns a match of `.*` into `IS NOT NULL`, which is false instead of NULL for NULL, and a
+//! literal backslash into the escape character of `LIKE`.
 
 use datafusion::logical_expr::{Expr, lit};
 
@@ -18,7 +19,7 @@ pub(crate) fn correct(expr: &mut Expr) {
 
 fn protect(pattern: &mut Expr) {
     if let Some(Some(text)) = literal(pattern).and_then(|value| value.try_as_str())
-        && text.contains(r"\\")
+        && (text == ".*" || text.contains(r"\\"))
     {
         *pattern = lit(format!("(){text}"));
     }
@@ -27,6 +28,11 @@ fn protect(pattern: &mut Expr) {
 #[cfg(test)]
 mod tests {
     use crate::upstream::tests::expect_wrong_rows;
+
+    #[tokio::test]
+    async fn any_text_is_false_for_null() {
+        expect_wrong_rows("SELECT id FROM t WHERE (name ~ '.*') IS NULL", "4").await;
+    }
 
     #[tokio::test]
     async fn backslash_becomes_an_escape() {
