@@ -140,7 +140,7 @@ async fn run(
         gauges.update(is_ready);
         metrics.render()
     });
-    let health = route(&server, &service, http, &node).await?;
+    let health = route(&server, &service, http, &node).await;
     started(&Started {
         pg_addr: server.pg_addr,
         grpc_addr: server.address(Port::Grpc),
@@ -187,14 +187,14 @@ async fn route(
     service: &Service,
     http: HttpSettings,
     node: &Node,
-) -> anyhow::Result<HealthReporter> {
-    let (grpc, health) = grpc_router(service)?;
+) -> HealthReporter {
+    let (grpc, health) = grpc_router(service);
     lifecycle::report(&health, node.operator().health().is_ready()).await;
     server.route(Port::Grpc, grpc);
     server.route(Port::Http, http_router(service, http));
     let postgres = postgres::Server::new(service.clone());
     server.admit_postgres(Arc::new(move || Ok(postgres.clone())));
-    Ok(health)
+    health
 }
 
 fn http_settings(

@@ -39,15 +39,16 @@ use call::Api;
 pub use discovery::set_health;
 
 /// Returns all services except health. Each method needs an entry in `guard/endpoints.rs`.
-pub(crate) fn routes(service: &Service) -> anyhow::Result<Routes> {
+pub(crate) fn routes(service: &Service) -> Routes {
     let raw = otlp::routes(service)
         .merge(publish::routes(service))
         .merge(subscribe::routes(service))
         .merge(flight::routes(service))
         .merge(follow::routes(service))
-        .merge(lookup::routes(service));
+        .merge(lookup::routes(service))
+        .merge(discovery::routes());
     let api = || Api(service.clone());
-    Ok(discovery::with_reflection(Routes::from(raw))?
+    Routes::from(raw)
         .add_service(AlertServiceServer::new(api()))
         .add_service(
             AnalyticsServiceServer::new(api()).max_decoding_message_size(REQUEST_BYTES_MAX),
@@ -61,5 +62,5 @@ pub(crate) fn routes(service: &Service) -> anyhow::Result<Routes> {
         .add_service(
             SourceMapServiceServer::new(api()).max_decoding_message_size(MESSAGE_BYTES_MAX),
         )
-        .add_service(QueryServiceServer::new(api()).max_encoding_message_size(MESSAGE_BYTES_MAX)))
+        .add_service(QueryServiceServer::new(api()).max_encoding_message_size(MESSAGE_BYTES_MAX))
 }

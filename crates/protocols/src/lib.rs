@@ -36,13 +36,8 @@ pub fn http_router(service: &Service, settings: HttpSettings) -> Router {
 }
 
 /// All gRPC services, behind access control, and the reporter of their health.
-///
-/// # Errors
-/// When the descriptors for reflection cannot be read.
-pub fn grpc_router(service: &Service) -> anyhow::Result<(Router, HealthReporter)> {
+pub fn grpc_router(service: &Service) -> (Router, HealthReporter) {
     let (reporter, health) = tonic_health::server::health_reporter();
-    let router = grpc::routes(service)?
-        .add_service(health)
-        .into_axum_router();
-    Ok((guard::protect(router, Port::Grpc, service, false), reporter))
+    let router = grpc::routes(service).add_service(health).into_axum_router();
+    (guard::protect(router, Port::Grpc, service, false), reporter)
 }
