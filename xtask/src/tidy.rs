@@ -65,6 +65,8 @@ pub(crate) fn faults(root: &Path) -> anyhow::Result<Vec<String>> {
     }
     for (folder, files) in crates {
         faults.extend(cycles::faults(folder, &files));
+        let manifest = fs::read_to_string(root.join(folder).join("Cargo.toml"))?;
+        faults.extend(unbuilt_tests(folder, &manifest, &files));
     }
     Ok(faults)
 }
@@ -102,6 +104,20 @@ fn manifest_faults(layer: &Layer, manifest: &str) -> Vec<String> {
         }
     }
     faults
+}
+
+/// Unit tests in a crate whose manifest turns them off would never run.
+fn unbuilt_tests(folder: &str, manifest: &str, files: &[(&str, &str)]) -> Vec<String> {
+    let mut library = manifest
+        .lines()
+        .skip_while(|line| *line != "[lib]")
+        .take_while(|line| !line.is_empty());
+    let is_off = library.any(|line| line == "test = false");
+    let is_test = |line: &str| line.contains("#[test]") || line.contains("#[tokio::test");
+    (files.iter())
+        .filter(|(_, text)| is_off && text.lines().any(is_test))
+        .map(|(path, _)| format!("{folder}/src/{path}: the crate has `test = false`, so its tests belong in {folder}/tests"))
+        .collect()
 }
 
 fn file_faults(name: &str, text: &str) -> Vec<String> {

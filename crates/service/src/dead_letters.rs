@@ -48,7 +48,7 @@ impl Service {
         })?;
         Ok(proto::GetDeadLetterResponse {
             letter: Some(dead_letter),
-            rows: shown(&rows, usize::try_from(limit).unwrap_or(usize::MAX)),
+            rows: dead_letter_rows(&rows, usize::try_from(limit).unwrap_or(usize::MAX)),
         })
     }
 
@@ -88,7 +88,9 @@ impl Service {
     }
 }
 
-fn shown(rows: &Rows, limit: usize) -> Vec<proto::DeadLetterRow> {
+/// The first rows of a dead letter. A row that cannot be read has the reason instead of its event.
+#[must_use]
+pub fn dead_letter_rows(rows: &Rows, limit: usize) -> Vec<proto::DeadLetterRow> {
     let of_block = rows.blocks.iter().flat_map(|(first, batch)| {
         let tenant = batch.tenant().as_str();
         batch
@@ -110,44 +112,5 @@ fn of_row(row: &Row<'_>, seq: u64, tenant: &str) -> proto::DeadLetterRow {
         tenant: tenant.to_owned(),
         event,
         damage,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use watershed_schema::{BatchBuilder, Column, Seq, ShardId, TenantId};
-
-    use super::*;
-
-    fn rows() -> Rows {
-        let mut batch = BatchBuilder::new(TenantId::default(), 0);
-        for attributes in [&b""[..], &[0x0a, 0x7f]] {
-            batch.row(None, |event| {
-                event.str(Column::Id, "i");
-                event.str(Column::EventType, "log");
-                event.str(Column::EventName, "x");
-                event.int(Column::Timestamp, 1);
-                event.otlp(Column::Attributes, |list| list.raw(attributes));
-            });
-        }
-        let blocks = vec![(Seq(7), Arc::new(batch.finish().expect("rows")))];
-        Rows {
-            shard: ShardId(0),
-            from_seq: Seq(7),
-            to_seq: Seq(9),
-            blocks,
-        }
-    }
-
-    #[test]
-    fn a_row_that_cannot_be_read_says_why_beside_one_that_can() {
-        let rows = shown(&rows(), 10);
-        assert_eq!((rows[0].seq, rows[0].damage.as_str()), (7, ""));
-        let event: serde_json::Value = serde_json::from_str(&rows[0].event).expect("JSON");
-        assert_eq!(event["event_name"], "x");
-        assert_eq!((rows[1].seq, rows[1].event.as_str()), (8, ""));
-        assert!(!rows[1].damage.is_empty());
     }
 }

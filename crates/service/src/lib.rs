@@ -36,6 +36,8 @@ mod source_maps;
 mod sql;
 mod status;
 mod subscriptions;
+mod tables;
+mod time_range;
 mod traces;
 mod usage;
 
@@ -54,6 +56,7 @@ use watershed_streams::Streams;
 
 pub use analytics::{Question, Reply};
 pub use dashboards::DashboardEntry;
+pub use dead_letters::dead_letter_rows;
 pub use deletion::{AlertStates, RowsToDelete};
 pub use hot_tier::ClusterShards;
 pub use intake::{Format, IntakeLimits, Receipt};
@@ -180,8 +183,3 @@ impl Service {
         self.engine.memory()
     }
 }
-
-mod tables;
-#[cfg(test)]
-mod tests;
-mod time_range;

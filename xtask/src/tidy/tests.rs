@@ -34,3 +34,14 @@ fn a_file_without_a_sentence_is_found() {
         1
     );
 }
+
+#[test]
+fn a_unit_test_that_is_never_built_is_found() {
+    let files = [("a.rs", "#[test]\nfn a() {}"), ("b.rs", "fn b() {}")];
+    let count = |manifest| unbuilt_tests("crates/a", manifest, &files).len();
+    assert_eq!(count("[lib]\ntest = false\n"), 1);
+    assert_eq!(
+        count("[lib]\ndoctest = false\n\n[[bin]]\ntest = false\n"),
+        0
+    );
+}

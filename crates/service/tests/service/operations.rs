@@ -8,14 +8,16 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::DataType;
 use arrow::util::display::array_value_to_string;
 use futures::TryStreamExt as _;
+use tokio_util::sync::CancellationToken;
 use watershed_access::{AdminKey, AuthMode, AuthSettings, Credential, Denial, Marker, Rate, Rates};
-use watershed_actors::{Maintenance, Membership, Settings, Storage};
+use watershed_actors::{Maintenance, Membership, Node, Settings, Storage};
+use watershed_query::Engine;
 use watershed_schema::proto::{self, CreateKeyRequest, NodeState, RevokeKeyRequest};
 use watershed_schema::{NodeId, TenantId};
+use watershed_service::*;
 use watershed_sources::redact::Redactions;
 use watershed_sources::{RecordLimits, registry};
-
-use super::*;
+use watershed_streams::Streams;
 
 const ADMIN_KEY: &str = "an-admin-key-for-tests";
 const ROWS_MAX: u64 = 3;
@@ -62,7 +64,7 @@ async fn start(dir: &std::path::Path) -> Service {
         marker: Marker::of(dir),
         exposed: None,
     };
-    let settings = crate::Settings {
+    let settings = watershed_service::Settings {
         redactions: Redactions::new(&Default::default()).unwrap(),
         records: RecordLimits::default(),
         bounds: Default::default(),
