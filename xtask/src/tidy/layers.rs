@@ -23,6 +23,7 @@ pub(super) const LAYERS: &[Layer] = &[
     layer("schema", &[], &["arrow-array"]),
     layer("work", &[], &[]),
     layer("memory", &["work"], &[]),
+    layer("allocator", &["memory"], &[]),
     layer("supervision", &[], &[]),
     layer("sample", &[], &["opentelemetry-proto"]),
     layer("visitor", &[], &[]),
@@ -304,7 +305,7 @@ pub(super) const LAYERS: &[Layer] = &[
         &[
             "supervision",
             "reports",
-            "memory",
+            "allocator",
             "schema",
             "sources",
             "node",
