@@ -14,7 +14,7 @@ use watershed_memory::request::Scope;
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{FoundCluster, JoinNode};
 use watershed_schema::{EventBatch, NodeId, TenantId};
-use watershed_supervision::boxed;
+use watershed_supervision::{Opaque, boxed};
 
 use crate::archiver::ArchiverHandle;
 use crate::archiver::hot_retention::Retention;
@@ -89,7 +89,7 @@ impl Membership {
 /// A handle on everything local. Cheap to clone.
 #[derive(Clone)]
 pub struct Node {
-    inner: Arc<Inner>,
+    inner: Opaque<Inner>,
 }
 
 struct Inner {
@@ -194,7 +194,7 @@ impl Node {
             supervisor,
         };
         Ok(Self {
-            inner: Arc::new(inner),
+            inner: Opaque::new(inner),
         })
     }
 

@@ -41,6 +41,7 @@ mod time_range;
 mod traces;
 mod usage;
 
+use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,6 +54,7 @@ use watershed_lake::Lake;
 use watershed_memory::MemoryBudget;
 use watershed_query::Engine;
 use watershed_streams::Streams;
+use watershed_supervision::Opaque;
 
 pub use analytics::{Question, Reply};
 pub use dashboards::DashboardEntry;
@@ -117,7 +119,11 @@ pub struct Parts {
 
 /// The operations of a node. Cheap to clone.
 #[derive(Clone)]
-pub struct Service {
+pub struct Service(Opaque<Shared>);
+
+/// The state that the clones of a [`Service`] share.
+#[derive(Clone)]
+pub struct Shared {
     parts: Arc<Parts>,
     /// That of the parts, or a variant of it for panels and rules.
     engine: Arc<Engine>,
@@ -132,6 +138,14 @@ pub struct Service {
     usage_sources: usage::Sources,
 }
 
+impl Deref for Service {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.0
+    }
+}
+
 impl Service {
     /// A service over the parts of a node.
     #[must_use]
@@ -141,7 +155,7 @@ impl Service {
             usage::Sources::new(parts.node.clone(), parts.lake.clone(), parts.usage_interval);
         parts.engine = parts.engine.with_usage(Arc::new(usage_sources.clone()));
         let backups = Exporter::new(parts.node.clone(), parts.lake.clone(), parts.drain.clone());
-        Self {
+        Self(Opaque::new(Shared {
             engine: Arc::new(parts.engine.clone()),
             map_cache: source_maps::Cache::new(parts.lake.clone(), parts.engine.memory().clone()),
             parts: Arc::new(parts),
@@ -152,7 +166,7 @@ impl Service {
             policies: Arc::default(),
             quotas: Arc::default(),
             usage_sources,
-        }
+        }))
     }
 
     fn settings(&self) -> Arc<Settings> {
@@ -165,10 +179,10 @@ impl Service {
     }
 
     fn with_engine(&self, engine: Engine) -> Self {
-        Self {
+        Self(Opaque::new(Shared {
             engine: Arc::new(engine),
-            ..self.clone()
-        }
+            ..Shared::clone(self)
+        }))
     }
 
     /// Authenticates the callers of this service.

@@ -5,6 +5,7 @@
 //! the node ends and the next start reads it from there.
 
 pub mod fail_points;
+mod opaque;
 
 use std::any::Any;
 use std::fmt::Display;
@@ -21,6 +22,7 @@ use tokio::time::{Instant, sleep};
 /// crate's level of optimisation, and not again in each crate that awaits it.
 pub use async_recursion::async_recursion as boxed;
 pub use fail_points::{hold, inject};
+pub use opaque::Opaque;
 
 /// The pause before a restart doubles from the first to the second.
 const PAUSE_MIN: Duration = Duration::from_millis(250);

@@ -10,6 +10,7 @@ use iceberg::TableIdent;
 use iceberg::table::Table;
 use iceberg_catalog_rest::StorageCredential;
 use parking_lot::Mutex;
+use watershed_supervision::Opaque;
 
 use super::vended::CREDENTIALS;
 
@@ -18,7 +19,7 @@ const CREDENTIALS_AGE_MAX: Duration = Duration::from_secs(300);
 
 /// Clones share the tables.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct LoadedTables(Arc<Mutex<BTreeMap<TableIdent, Arc<Slot>>>>);
+pub(crate) struct LoadedTables(Opaque<Mutex<BTreeMap<TableIdent, Arc<Slot>>>>);
 
 #[derive(Debug, Default)]
 pub(crate) struct Slot {
