@@ -13,6 +13,7 @@ pub(crate) mod constant_keys;
 pub(crate) mod correlated;
 pub(crate) mod distinct_from;
 pub(crate) mod distinct_limits;
+pub(crate) mod empty_needles;
 pub(crate) mod empty_subqueries;
 pub(crate) mod equal_projections;
 pub(crate) mod ignored_arguments;
@@ -31,6 +32,7 @@ pub(crate) mod similar_to;
 pub(crate) mod struct_fields;
 pub(crate) mod top_groups;
 pub(crate) mod unique_keys;
+pub(crate) mod volatile;
 
 pub(crate) use watershed_execution::upstream::{aggregate_shortcuts, window_frames};
 

@@ -18,9 +18,9 @@ use crate::optimizer::substring;
 use crate::runtime::check_cancelled;
 use crate::semantics::{ids, numbers, released, text_numbers, times, zones};
 use crate::upstream::{
-    aggregate_orders, aggregate_shortcuts, arithmetic, case_branches, correlated, empty_subqueries,
-    equal_projections, ignored_arguments, in_elements, in_lists, in_subqueries, lossy_casts,
-    multisets, offsets, regexes, similar_to, window_frames,
+    aggregate_orders, aggregate_shortcuts, arithmetic, case_branches, correlated, empty_needles,
+    empty_subqueries, equal_projections, ignored_arguments, in_elements, in_lists, in_subqueries,
+    lossy_casts, multisets, offsets, regexes, similar_to, volatile, window_frames,
 };
 
 /// DataFusion's analyzer rules between ours.
@@ -94,8 +94,10 @@ impl AnalyzerRule for AfterCoercion {
                 in_lists::correct(expr);
                 in_elements::correct(expr);
                 case_branches::correct(expr, schema);
+                volatile::correct(expr);
                 substring::apply(expr, schema);
                 bounded::apply(expr, schema);
+                empty_needles::correct(expr);
                 window_frames::correct(expr, schema);
                 aggregate_shortcuts::correct(expr);
                 Ok(())

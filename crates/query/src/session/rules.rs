@@ -28,6 +28,7 @@ use crate::upstream::constant_keys::KeepConstantKeys;
 use crate::upstream::distinct_limits::UnlimitSortedDistinct;
 use crate::upstream::join_filters::BelowJoins;
 use crate::upstream::unique_keys::{DEPENDENT_RULES, ForgetWrongKeys};
+use crate::upstream::volatile::{self, UnlessVolatile};
 
 pub(super) type LogicalRule = Arc<dyn OptimizerRule + Send + Sync>;
 pub(super) type PhysicalRule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
@@ -43,6 +44,9 @@ pub(super) fn logical() -> Result<Vec<LogicalRule>> {
         for at in positions(rules.iter().map(|rule| rule.name()), name)? {
             rules.insert(at, Arc::new(ForgetWrongKeys::default()));
         }
+    }
+    for at in positions(rules.iter().map(|rule| rule.name()), volatile::RULE)? {
+        rules[at] = Arc::new(UnlessVolatile(Arc::clone(&rules[at])));
     }
     rules.push(Arc::new(PersonPresence));
     rules.push(Arc::new(DerivedOperands));
