@@ -126,14 +126,14 @@ WORDS = {
     "format": """'YYYY-MM-DD HH24:MI:SS.US'; 'Dy, FMDD Mon YY'; 'IYYY-IW Q DDD'; 'HH12 am OF'; 'Month "at" W'""",
 }
 # A sum of bigint that is a column by itself is sent as bigint.
-AGGREGATES = """sum({exact}) + 0; avg({exact}); sum({exact}) / 2; avg({exact}) * 100; sum({float8}); avg({float8}); min({ordered}); max({ordered});
-    count({any}); count(DISTINCT {ordered}); sum(DISTINCT {int8}) + 0; sum({interval}); avg({interval}); bool_and({bool}); every({bool}); bit_or({int4});
+AGGREGATES = """sum({exact}); avg({exact}); sum({exact}) / 2; avg({exact}) * 100; sum({float8}); avg({float8}); min({ordered}); max({ordered});
+    count({any}); count(DISTINCT {ordered}); sum(DISTINCT {int8}); sum({interval}); avg({interval}); bool_and({bool}); every({bool}); bit_or({int4});
     stddev({exact}); var_pop({exact}); variance(duration_ms); stddev_pop(duration_ms); corr(duration_ms, bot_score); covar_samp(duration_ms, {small});
     regr_slope(duration_ms, bot_score); string_agg({text}, ',' ORDER BY id); array_agg({ordered} ORDER BY id DESC); sum({int4}) FILTER (WHERE {bool});
     percentile_cont(0.29) WITHIN GROUP (ORDER BY {number}); percentile_cont(0.5) WITHIN GROUP (ORDER BY {interval} DESC);
     percentile_disc(0.{digit}) WITHIN GROUP (ORDER BY {ordered}); sum(CASE WHEN {bool} THEN 1 ELSE 0 END) / count(*); round(100.0 * count({any}) / count(*), 1)"""
 WINDOWS = """row_number() OVER (ORDER BY {ordered} DESC, id) / 2; rank() OVER (ORDER BY {ordered} NULLS FIRST); ntile(3) OVER (ORDER BY id);
-    sum({exact}) OVER (ORDER BY id ROWS 2 PRECEDING) + 0; avg({exact}) OVER (PARTITION BY {ordered}); lag({numeric}, 1, 0) OVER (ORDER BY id);
+    sum({exact}) OVER (ORDER BY id ROWS 2 PRECEDING); avg({exact}) OVER (PARTITION BY {ordered}); lag({numeric}, 1, 0) OVER (ORDER BY id);
     max({ordered}) OVER (ORDER BY id ROWS BETWEEN 1 PRECEDING AND 1 FOLLOWING); cume_dist() OVER (ORDER BY {ordered});
     count(*) OVER (ORDER BY timestamp RANGE BETWEEN interval '300 days' PRECEDING AND CURRENT ROW)"""
 WORDS["digit"] = "0; 1; 25; 5; 75; 99"

@@ -29,7 +29,6 @@ PATTERNS: dict[str, list[tuple[str, str]]] = {
     "`to_timestamp` of a time, and `regexp_instr`": [
         (r"^7679caa PostgreSQL calls: SELECT (to_timestamp\(timestamp|regexp_instr\(\w+, NULL)", "type|rows")
     ],
-    "`sum` of `bigint`": [(r"^7679caa PostgreSQL .*\bsum\(", r"type: numeric -> int8|error: .*out of range")],
     "texts in Arrow": [(" HTTP ", r"type: (list<item: )?(large_)?string(_view)?>? -> (list<item: )?string(_view)?>?$")],
     "`power` of a decimal; `atan2`, `nanvl` and `trunc` of two integers": [
         (r"calls: SELECT (pow(er)?\(CAST|(atan2|nanvl|trunc)\(bot_score, bot_score)", "type: .* -> (double|float8)|rows")

@@ -27,15 +27,7 @@ pub(super) fn insert(statement: &mut Statement) -> Result<(), QueryError> {
             _ => {}
         }
         Ok(())
-    })?;
-    if let Statement::Query(query) = statement
-        && let SetExpr::Select(select) = &mut *query.body
-    {
-        for sum in values(select).filter(|value| has_mark(value, Mark::Planned("sum"))) {
-            *sum = marked(Mark::Sum, take(sum));
-        }
-    }
-    Ok(())
+    })
 }
 
 fn has_mark(expr: &Expr, mark: Mark<'_>) -> bool {

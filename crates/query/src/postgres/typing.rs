@@ -39,8 +39,6 @@ pub(super) const CONCAT_ARROW: &str = "||->";
 pub(super) enum Mark<'a> {
     /// A constant that is a column.
     Value,
-    /// A call of `sum` that is a column of the result.
-    Sum,
     Cast(&'a str),
     /// The left side is a call of [`ARGUMENTS`].
     Call(&'a str),
@@ -56,7 +54,6 @@ impl fmt::Display for Mark<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Value => write!(f, "value "),
-            Self::Sum => write!(f, "sum "),
             Self::Cast(name) => write!(f, "cast {name}"),
             Self::Call(name) => write!(f, "call {name}"),
             Self::Planned(name) => write!(f, "planned {name}"),
@@ -71,7 +68,6 @@ impl<'a> Mark<'a> {
     fn parse(text: &'a str) -> Option<Self> {
         Some(match text.split_once(' ')? {
             ("value", _) => Self::Value,
-            ("sum", _) => Self::Sum,
             ("cast", name) => Self::Cast(name),
             ("call", name) => Self::Call(name),
             ("planned", name) => Self::Planned(name),
@@ -129,7 +125,6 @@ impl ExprPlanner for Planner {
         let (typing, left, right) = (self.at(schema), raw.left, raw.right);
         let planned = match mark {
             Mark::Value => typing.value(left)?,
-            Mark::Sum => typing.sent_sum(left)?,
             Mark::Cast(name) => match Type::named(name) {
                 Some(target) => typing.cast(typing.typed(left)?, target)?,
                 None if left.as_literal().is_some_and(ScalarValue::is_null) => {

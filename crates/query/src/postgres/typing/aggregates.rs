@@ -5,14 +5,12 @@ use arrow::datatypes::DataType;
 use datafusion::common::{Result, not_impl_err};
 use datafusion::execution::FunctionRegistry as _;
 use datafusion::logical_expr::{Expr, SortExpr, WindowFunctionDefinition, cast, lit};
-use watershed_pgtypes::Function;
 use watershed_pgtypes::Type::{
     self, Bool, Float4, Float8, Int2, Int4, Int8, Interval, Numeric, Text,
 };
 
 use super::calls::engine;
 use super::{Typed, Typing};
-use crate::functions::postgres::Call;
 use crate::functions::{self, Internal};
 
 const VARIANCES: [&str; 6] = [
@@ -150,16 +148,6 @@ impl Typing<'_> {
                     _ => self.of_plain(call),
                 }
             }
-        }
-    }
-
-    /// A sum of `bigint` is `numeric` while it is computed with, and is sent as `bigint`.
-    pub(super) fn sent_sum(self, sum: Expr) -> Result<Expr> {
-        let is_widened =
-            |function: Function| function.name() == "::" && function.result() == Numeric;
-        match Call::of(&sum).is_some_and(|(function, _)| is_widened(function)) {
-            true => self.cast(Typed::new(sum, Numeric), Int8),
-            false => Ok(sum),
         }
     }
 
