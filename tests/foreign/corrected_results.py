@@ -19,7 +19,7 @@ PATTERNS: dict[str, list[tuple[str, str]]] = {
     "subqueries": [("cases-correlated: ", f"{VALUES}|error: .*refers to the outer query")],
     "casts in conditions and orders": [(r"cases-rewrites: .*(CAST\(|::INT)", "rows")],
     "orders of unions and after `OFFSET`": [(r"cases-rewrites: .*(OFFSET|UNION ALL.*ORDER BY)", "rows")],
-    "statements that were simplified too much": [(r"cases-rewrites: SELECT (DISTINCT a |n \+ 1|to_char|-\(|.*DISTINCT FROM)", VALUES)],
+    "statements that were simplified too much": [(r"cases-rewrites: SELECT (DISTINCT a |n \+ 1|to_char|-\(|array_has_all|.*(coalesce\(nullif|DISTINCT FROM))", VALUES)],
     "an alias with the name of a computed column": [
         (r'^7679caa .*(shop: .* AS "\w+"|cases-definitions: .* AS http_route).* GROUP BY', "rows"),
         (r'^6d4bc65 .* AS "person_id".* GROUP BY', "rows"),
@@ -53,7 +53,6 @@ PATTERNS: dict[str, list[tuple[str, str]]] = {
     ],
     "forms that PostgreSQL's protocol refuses": [
         (" PostgreSQL ", r"error: .*(char\(n\)|to_char: the pattern|several matches at one place|out of range for a (sum|power))"),
-        (r" PostgreSQL .*ORDER BY \(?(least|greatest)\(", "error: .*Plan: "),
     ],
     "`^`, `\\|`, `&`, `<<` and `>>`": [(r" \^ ", "names|type|rows")],
     "differences of times, and a date plus an interval": [(r"(?i)(extract\(\w+ FROM d\)|(DATE '|make_date\().*interval)", "type|rows")],

@@ -9,6 +9,7 @@ pub(crate) mod aggregate_schema;
 pub(crate) mod aggregate_statistics;
 pub(crate) mod arithmetic;
 pub(crate) mod case_branches;
+pub(crate) mod computed_orders;
 pub(crate) mod constant_keys;
 pub(crate) mod correlated;
 pub(crate) mod distinct_from;

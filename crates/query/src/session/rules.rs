@@ -14,6 +14,7 @@ use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::ensure_requirements::EnsureRequirements;
 use datafusion::physical_optimizer::filter_pushdown::FilterPushdown;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
+use datafusion::physical_optimizer::sanity_checker::SanityCheckPlan;
 use datafusion::physical_plan::ExecutionPlan;
 
 use crate::optimizer::distinct::SharedDistinct;
@@ -24,6 +25,7 @@ use crate::persons::PersonPresence;
 use crate::runtime::{Scope, check_cancelled};
 use crate::spill::{DistinctAsGroups, Spill};
 use crate::upstream::aggregate_statistics;
+use crate::upstream::computed_orders::CheckPlan;
 use crate::upstream::constant_keys::KeepConstantKeys;
 use crate::upstream::distinct_limits::UnlimitSortedDistinct;
 use crate::upstream::join_filters::BelowJoins;
@@ -96,6 +98,9 @@ fn common() -> Result<Vec<PhysicalRule>> {
             vec![Arc::new(BelowJoins(rule))]
         })?;
     }
+    replace(&mut rules, &SanityCheckPlan::new(), |_| {
+        vec![Arc::new(CheckPlan)]
+    })?;
     rules.push(Arc::new(SinglePhase));
     rules.push(Arc::new(UnlimitSortedDistinct));
     Ok(rules)
