@@ -142,7 +142,7 @@ fn folders_archives_and_parquet_are_one_import() {
     let columns: [(_, ArrayRef); 3] = [
         (
             "key",
-            Arc::new(FixedSizeBinaryArray::from(vec![&[0x0a; 16]])),
+            Arc::new(FixedSizeBinaryArray::try_from(vec![&[0x0a; 16]]).unwrap()),
         ),
         ("at", Arc::new(times)),
         ("user", Arc::new(Float64Array::from(vec![17_850.0]))),
