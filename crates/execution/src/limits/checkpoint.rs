@@ -191,6 +191,7 @@ impl ExecutionPlan for Checkpoint {
             input,
             consumer: self.consumer,
             is_window: self.input.is::<WindowAggExec>() || self.input.is::<BoundedWindowAggExec>(),
+            is_unnest: self.input.is::<UnnestExec>(),
             reader_bytes: self.reader_bytes(partition).unwrap_or(0),
             reservation: scope.reservation(),
             operator,
@@ -217,6 +218,8 @@ struct Batches {
     input: SendableRecordBatchStream,
     consumer: Consumer,
     is_window: bool,
+    /// That operator slices the rows of a long list itself.
+    is_unnest: bool,
     batch_rows: usize,
     reader_bytes: usize,
     scope: Arc<Scope>,
@@ -261,7 +264,10 @@ impl Batches {
         }
         let bytes = self.needed_for(&batch)?;
         self.reserve(bytes).await?;
-        if (is_part || self.rest.is_some()) && batch.num_columns() > 0 {
+        let is_slice = is_part
+            || self.rest.is_some()
+            || self.is_unnest && batch.get_array_memory_size() > 2 * width::of_batch(&batch);
+        if is_slice && batch.num_columns() > 0 {
             // Joins and sorts would count the whole batch's buffers once for each slice.
             let rows = UInt64Array::from_iter_values(0..batch.num_rows() as u64);
             batch = take_record_batch(&batch, &rows)?;
