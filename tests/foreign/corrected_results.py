@@ -44,6 +44,7 @@ PATTERNS: dict[str, list[tuple[str, str]]] = {
         (" PostgreSQL .*::text", "names: text"),
         (r" PostgreSQL shop: SELECT (properties->'plan' |nullif\()", "type: text -> jsonb|rows"),
         (r" PostgreSQL shop: SELECT \[1, ", r"type: int8(\[\])? -> int4"),
+        (r" PostgreSQL shop: SELECT sum\(http_status\)", "type: int8 -> numeric"),
     ],
     "PostgreSQL's NULLs": [(r" PostgreSQL .*(regexp_count\(|ANY\(|ALL\(|\[\(?-\d|::jsonb?[ )]*->)", "null")],
     "PostgreSQL's errors": [
