@@ -326,7 +326,7 @@ class Grammar:
             [
                 ("timestamp::TIMESTAMP::TIME", f"TIME '{self.pick('12:00:00', '23:59:59.5', '13:00:00')}'"),
                 ("timestamp::DATE", f"DATE '{self.pick(*TIMES[1:])[:10]}'"),
-                ("timestamp::TIMESTAMP(0)", f"TIMESTAMP '{self.pick(*TIMES[2:])[:19]}'"),
+                ("timestamp::TIMESTAMP(0)", f"TIMESTAMP '{self.pick(*TIMES[1:])[:19]}'"),
             ]
         )
         ranked = self.pick(rows, f"(SELECT timestamp, rank() OVER (ORDER BY timestamp) AS r FROM {rows}) w WHERE r > 0")

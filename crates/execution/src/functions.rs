@@ -117,6 +117,7 @@ static SCALARS: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
 });
 static AGGREGATES: LazyLock<Vec<Arc<AggregateUDF>>> = LazyLock::new(|| {
     let mut all = SessionStateDefaults::default_aggregate_functions();
+    all.push(Arc::new(crate::upstream::percentile_groups::function()));
     all.push(Arc::new(value_counts::function()));
     all.extend(spans::aggregates().map(Arc::new));
     all.extend(

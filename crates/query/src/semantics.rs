@@ -1,6 +1,7 @@
 //! Our rules for numbers, times and ids, where DataFusion has others. `docs/sql.md` lists them.
 
 pub(crate) mod ids;
+pub(crate) mod instants;
 pub(crate) mod numbers;
 pub(crate) mod released;
 pub(crate) mod text_numbers;

@@ -15,6 +15,7 @@ use datafusion::prelude::{SessionConfig, SessionContext};
 
 use crate::runtime::pool::QueryPool;
 use crate::runtime::{BATCH_ROWS_MAX, Scope};
+use crate::semantics::instants::MarkInstants;
 use crate::upstream::unique_keys::ForgetWrongKeys;
 use crate::upstream::{aggregate_filters, aggregate_schema, struct_fields};
 use crate::{functions, spill};
@@ -24,6 +25,12 @@ pub(crate) use planner::{Executable, Planner};
 
 /// A session for statements and analytics.
 pub(crate) fn for_queries(memory_bytes: usize, partitions: usize) -> Result<SessionContext> {
+    let state = limited(memory_bytes, partitions)?.with_type_planner(Arc::new(MarkInstants));
+    finish(state.with_physical_optimizer_rules(rules::physical()?))
+}
+
+/// The same for PostgreSQL's protocol, in which the type of an instant has a zone.
+pub(crate) fn for_postgres(memory_bytes: usize, partitions: usize) -> Result<SessionContext> {
     finish(limited(memory_bytes, partitions)?.with_physical_optimizer_rules(rules::physical()?))
 }
 
@@ -31,7 +38,8 @@ pub(crate) fn for_queries(memory_bytes: usize, partitions: usize) -> Result<Sess
 pub(crate) fn for_streams() -> Result<SessionContext> {
     let mut config = SessionConfig::new();
     config.options_mut().sql_parser.collect_spans = true;
-    finish(SessionStateBuilder::new().with_config(config))
+    let state = SessionStateBuilder::new().with_config(config);
+    finish(state.with_type_planner(Arc::new(MarkInstants)))
 }
 
 /// The options and the memory of a query, without rules and functions.

@@ -55,6 +55,8 @@ pub enum Internal {
     Counted,
     /// Like `Opaque`, but nullable and with a name of its own.
     Unknown,
+    /// A time, rounded down to a multiple of this many of its units.
+    Floor(i64),
 }
 
 mod by_name {
@@ -91,6 +93,7 @@ impl ScalarUDFImpl for Internal {
             Self::Concatenation => "concatenation",
             Self::Canonical | Self::DistinctValue => "canonical",
             Self::Finite => "finite",
+            Self::Floor(_) => "floor_time",
             Self::Number => "number",
             Self::NotNegative => "not_negative",
             Self::IntervalLength => "interval_length",
@@ -173,6 +176,7 @@ impl ScalarUDFImpl for Internal {
                 let numbers = texts.map(|text| super::json_get::parse_number(text?));
                 Ok(Arc::new(numbers.collect::<Float64Array>()))
             }),
+            Self::Floor(ticks) => map_values(first, |times| floor(times, *ticks)),
             Self::NotNegative => map_values(first, not_negative),
             Self::IntervalLength => map_values(first, interval_lengths),
             Self::Finite => map_values(first, |values| {
@@ -224,6 +228,13 @@ fn not_negative(values: &ArrayRef) -> Result<ArrayRef> {
     let or_nan = |value: f64| if value < 0.0 { f64::NAN } else { value };
     let doubles: Float64Array = doubles.as_primitive::<Float64Type>().unary(or_nan);
     Ok(arrow::compute::cast(&doubles, values.data_type())?)
+}
+
+fn floor(times: &ArrayRef, ticks: i64) -> Result<ArrayRef> {
+    let counts = arrow::compute::cast(times, &DataType::Int64)?;
+    let down = |count: i64| count.saturating_sub(count.rem_euclid(ticks));
+    let counts = (counts.as_primitive::<Int64Type>()).unary::<_, Int64Type>(down);
+    Ok(arrow::compute::cast(&counts, times.data_type())?)
 }
 
 fn interval_lengths(values: &ArrayRef) -> Result<ArrayRef> {

@@ -23,6 +23,7 @@ use datafusion::logical_expr::{
 
 use crate::functions::{Internal, pattern};
 use crate::runtime::{Scope, check_cancelled, threads, width};
+use crate::upstream::scalar_shortcuts;
 
 /// Smaller results are not counted.
 const COUNTED_BYTES: usize = 32 << 10;
@@ -87,7 +88,7 @@ impl Bounded {
                     *values = values.slice(start, number_rows);
                 }
             }
-            parts.push(self.0.invoke_with_args(slice)?.into_array(number_rows)?);
+            parts.push(scalar_shortcuts::invoke(&self.0, slice)?.into_array(number_rows)?);
         }
         let parts: Vec<&dyn Array> = parts.iter().map(AsRef::as_ref).collect();
         Ok(arrow::compute::concat(&parts)?.into())
@@ -135,7 +136,7 @@ impl ScalarUDFImpl for Bounded {
         let mut result = if row_steps.saturating_mul(rows) > SLICE_STEPS {
             threads::compute(true, || self.invoke_in_slices(&call, rows, row_steps))?
         } else {
-            self.0.invoke_with_args(call)?
+            scalar_shortcuts::invoke(&self.0, call)?
         };
         if let ColumnarValue::Array(values) = &result
             && is_constant

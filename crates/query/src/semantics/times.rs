@@ -3,6 +3,8 @@
 //! DataFusion converts them to nanoseconds in many places. Those cover only the years 1677 to
 //! 2262, so one event with Go's zero time (the year 1) would fail the whole query.
 
+use std::sync::Arc;
+
 use arrow::datatypes::DataType::{self, Timestamp};
 use arrow::datatypes::IntervalUnit::MonthDayNano;
 use arrow::datatypes::TimeUnit::{Microsecond, Nanosecond};
@@ -62,10 +64,7 @@ pub(crate) fn keep_microseconds(expr: &mut Expr, schema: &DFSchema) -> bool {
                 if !is_out_of_range && !is_microseconds(&outer.expr, schema) {
                     return false;
                 }
-                *expr = cast(
-                    std::mem::take(&mut outer.expr),
-                    Timestamp(Microsecond, zone),
-                );
+                Arc::make_mut(&mut outer.field).set_data_type(Timestamp(Microsecond, zone));
             }
             // As a number, the result of `date_bin` or of a cast to TIMESTAMP is nanoseconds.
             number if number.is_numeric() && was_nanoseconds(&outer.expr, schema) => {

@@ -16,9 +16,9 @@ use datafusion::optimizer::{Analyzer, AnalyzerRule};
 use crate::limits::{bounded, conjunctions, expansion};
 use crate::optimizer::substring;
 use crate::runtime::check_cancelled;
-use crate::semantics::{ids, numbers, released, text_numbers, times, zones};
+use crate::semantics::{ids, instants, numbers, released, text_numbers, times, zones};
 use crate::upstream::{
-    aggregate_orders, aggregate_shortcuts, arithmetic, case_branches, correlated, empty_needles,
+    aggregate_orders, aggregate_shortcuts, arithmetic, case_branches, coarser_times, correlated,
     empty_subqueries, equal_projections, ignored_arguments, in_elements, in_lists, in_subqueries,
     lossy_casts, multisets, offsets, regexes, similar_to, volatile, window_frames,
 };
@@ -57,6 +57,8 @@ impl AnalyzerRule for BeforeCoercion {
                 types_changed |= released::keep_doubles(expr, schema);
                 types_changed |= times::add_hours_to_dates(expr, schema);
                 types_changed |= times::keep_microseconds(expr, schema);
+                types_changed |= zones::share_zone(expr, schema);
+                coarser_times::correct(expr, schema);
                 types_changed |= lossy_casts::correct(expr, schema);
                 types_changed |= arithmetic::correct(expr, schema);
                 types_changed |=
@@ -85,7 +87,7 @@ impl AnalyzerRule for AfterCoercion {
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
         let mut projections = equal_projections::Projections::default();
         let plan = plan.transform_up_with_subqueries(|node| {
-            let node = rewrite_expressions(node, &mut |expr, schema| {
+            let node = rewrite_expressions(instants::keep(node)?, &mut |expr, schema| {
                 times::avoid_nanoseconds(expr, schema);
                 zones::resolve_local_times(expr, schema);
                 times::compare_lengths(expr, schema);
@@ -97,7 +99,6 @@ impl AnalyzerRule for AfterCoercion {
                 volatile::correct(expr);
                 substring::apply(expr, schema);
                 bounded::apply(expr, schema);
-                empty_needles::correct(expr);
                 window_frames::correct(expr, schema);
                 aggregate_shortcuts::correct(expr);
                 Ok(())

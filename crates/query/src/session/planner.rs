@@ -14,7 +14,7 @@ use watershed_memory::Reservation;
 use crate::limits::{batch_size, checkpoint, expansion};
 use crate::optimizer::unused_columns;
 use crate::runtime::{Scope, threads};
-use crate::upstream::{percentile_groups, top_groups};
+use crate::upstream::top_groups;
 
 /// Optimizing a larger plan keeps a thread busy for a noticeable time.
 const LARGE_NODES: usize = 1_000;
@@ -65,7 +65,6 @@ impl Planner {
         options.optimizer.enable_round_robin_repartition =
             batch_rows >= batch_size::WIDE_ROWS && !scope.is_spilling();
         options.optimizer.enable_topk_aggregation = top_groups::is_allowed(&plan)?;
-        percentile_groups::correct(&plan, options)?;
         Ok((
             Self {
                 state: Box::new(state),

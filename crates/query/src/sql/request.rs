@@ -91,9 +91,12 @@ impl Request {
     /// The logical plan over the tenant's events of this moment. Its parameters have no values yet.
     pub(super) async fn plan(&self) -> Result<DataFrame, QueryError> {
         let failed = |error| self.failure(error);
+        let open = match self.engine.postgres {
+            Some(_) => session::for_postgres,
+            None => session::for_queries,
+        };
         let session =
-            session::for_queries(self.engine.limits.memory_bytes, self.engine.partitions())
-                .map_err(failed)?;
+            open(self.engine.limits.memory_bytes, self.engine.partitions()).map_err(failed)?;
         let mut state = Box::new(session.state());
         let plan = self.plan_sql(&session, &mut state).await?;
         let read_only = SQLOptions::new()

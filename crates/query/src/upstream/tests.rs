@@ -149,3 +149,30 @@ mod aggregate_shortcuts {
         expect_error(sql, "column types must match", "3,2").await;
     }
 }
+
+mod percentile_groups {
+    use super::expect_error;
+
+    #[tokio::test]
+    async fn many_groups_fail() {
+        let sql =
+            "SELECT percentile_cont(0.5) WITHIN GROUP (ORDER BY parent) FROM files GROUP BY id";
+        expect_error(sql, "panicked", "0.0 1.0 2.0 3.0").await;
+    }
+}
+
+mod scalar_shortcuts {
+    use super::expect_wrong_rows;
+
+    #[tokio::test]
+    async fn null_has_all_of_nothing() {
+        let sql = "SELECT array_has_all(CASE WHEN n > 0 THEN [n] END, CAST([] AS BIGINT[])) FROM t";
+        expect_wrong_rows(sql, "NULL NULL true true").await;
+    }
+
+    #[tokio::test]
+    async fn constant_is_rounded_up() {
+        let sql = "SELECT date_trunc('millisecond', TIMESTAMP '1969-12-31 23:59:59.9995')";
+        expect_wrong_rows(sql, "1969-12-31T23:59:59.999").await;
+    }
+}
