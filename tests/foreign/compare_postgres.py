@@ -66,7 +66,8 @@ FORMS = {
         {interval} {compare} {interval}; {jsonb} {compare} {jsonb}; {time} {compare} {time}; {ints} = {ints}; ({bool}) {compare} ({bool}); {bool} AND {bool};
         {bool} OR {bool}; NOT {bool}; {any} IS NULL; {bool} IS NOT TRUE; {number} BETWEEN {number} AND {number}; {moment} NOT BETWEEN {moment} AND {moment};
         {number} IN ({exact}, {exact}); {text} NOT IN ({text}, {word}); {number} IS DISTINCT FROM {number}; {int4} = ANY({ints}); {int8} <> ALL({ints});
-        {int4} > ANY(ARRAY[{int4}, {small}]); {text} = ANY({texts}); {text} LIKE {like}; {text} NOT ILIKE {like}; {text} ~ {regex}; {text} !~* {regex};
+        {int4} > ANY(ARRAY[{int4}, {small}]); {int4} {compare} {quantifier}({ints});
+        {text} = ANY({texts}); {text} LIKE {like}; {text} NOT ILIKE {like}; {text} ~ {regex}; {text} !~* {regex};
         {text} SIMILAR TO '(a|b)%'; starts_with({text}, {text}); regexp_like({text}, {regex}); {jsonb} @> {jsonb}; {jsonb} <@ {jsonb}; {jsonb} ? {word};
         {jsonb} ?| ARRAY['a', 'n']; {jsonb} ?& {texts}; {ints} @> ARRAY[1]; {ints} && '{{2,7}}'; ({int4})::bool; {number} {compare} {numeral};
         {timestamptz} {compare} {written}; {number} {compare} $1; extract(epoch FROM timestamp) {compare} 1711845000; properties::jsonb ->> 'a.b' = 'in';
@@ -116,7 +117,7 @@ WORDS = {
     "document": f"""{OWN_COLUMN}; {OWN_COLUMN}; properties::json; properties::jsonb; '[{{"a": [{{"b": "x"}}, 2], "b": [1]}}, ["x"]]'::jsonb""",
     "path": "'{a,b}'; '{a,b,-1}'; '{n}'; '{}'; ARRAY['a', '1', 'b']",
     "like": r"'a%'; '_b%'; '%\_%'; '%'; 'ÜBER%'; 'x_y'; '\a'; '% ß _'",
-    "regex": r"'a'; '^(.)(.*)$'; '\d+'; '[[:alpha:]]+'; 'a|ab'; '(b*)'; '\w+?'; 'x.y'; '\yb'; '[^,]*'; '(o)|l+'; '^$'",
+    "regex": r"'a'; '^(.)(.*)$'; '\d+'; '[[:alpha:]]+'; 'ab|a'; '(b*)'; '\w+?'; 'x.y'; '\yb'; '[^,]*'; '(o)|l+'; '^$'",
     "compare": "=; <>; <; <=; >; >=",
     "unit": "; ".join(UNITS.split()),
     "field": "; ".join([*UNITS.split(), "epoch", "epoch", "dow", "doy", "isodow", "isoyear", "timezone"]),
@@ -125,7 +126,6 @@ WORDS = {
     "written": "'2024-03-31'; '2024-03-31 02:30'; '2024-10-27T02:30:00+01:00'; '20240229 23:59:59.9999996'; '2024-06-01 12:00 Asia/Tokyo'; '0044-03-15 BC'",
     "format": """'YYYY-MM-DD HH24:MI:SS.US'; 'Dy, FMDD Mon YY'; 'IYYY-IW Q DDD'; 'HH12 am OF'; 'Month "at" W'""",
 }
-# A sum of bigint that is a column by itself is sent as bigint.
 AGGREGATES = """sum({exact}); avg({exact}); sum({exact}) / 2; avg({exact}) * 100; sum({float8}); avg({float8}); min({ordered}); max({ordered});
     count({any}); count(DISTINCT {ordered}); sum(DISTINCT {int8}); sum({interval}); avg({interval}); bool_and({bool}); every({bool}); bit_or({int4});
     stddev({exact}); var_pop({exact}); variance(duration_ms); stddev_pop(duration_ms); corr(duration_ms, bot_score); covar_samp(duration_ms, {small});

@@ -18,6 +18,8 @@ PATTERNS: dict[str, list[tuple[str, str]]] = {
     "window functions": [(r"cases-ordered-aggregates: .* OVER ", f"{VALUES}|names|error: .*is not defined here")],
     "subqueries": [("cases-correlated: ", f"{VALUES}|error: .*refers to the outer query")],
     "casts in conditions and orders": [(r"cases-rewrites: .*(CAST\(|::INT)", "rows")],
+    "times with and without a zone": [(r"cases-time-zones: .*('Asia/Tokyo'| DATE '|ZONE '\+02:00' =)", "rows"), (" HTTP expressions: .*AT TIME ZONE", "rows")],
+    "times before 1970 in a coarser unit": [(r"cases-all-years: .* AS early", "rows")],
     "orders of unions and after `OFFSET`": [(r"cases-rewrites: .*(OFFSET|UNION ALL.*ORDER BY)", "rows")],
     "statements that were simplified too much": [(r"cases-rewrites: SELECT (DISTINCT a |n \+ 1|to_char|-\(|array_has_all|.*(coalesce\(nullif|DISTINCT FROM))", VALUES)],
     "an alias with the name of a computed column": [
@@ -53,7 +55,7 @@ PATTERNS: dict[str, list[tuple[str, str]]] = {
         (r" PostgreSQL calls: SELECT trim\(", "error: .*btrim does not accept"),
     ],
     "forms that PostgreSQL's protocol refuses": [
-        (" PostgreSQL ", r"error: .*(char\(n\)|to_char: the pattern|several matches at one place|out of range for a (sum|power))"),
+        (" PostgreSQL ", r"error: .*(to_char: the pattern|out of range for a (sum|power))"),
     ],
     "`^`, `\\|`, `&`, `<<` and `>>`": [(r" \^ ", "names|type|rows")],
     "differences of times, and a date plus an interval": [(r"(?i)(extract\(\w+ FROM d\)|(DATE '|make_date\().*interval)", "type|rows")],

@@ -209,10 +209,22 @@ def check_our_dialect(_: Connection) -> None:
         ("array_remove([id, 'a', id], id)", ["a"]),
         ("string_to_array('1e2', id)", ["1", "2"]),
         ("percentile_cont(http_status, 0.5) OVER ()", 200.0),
+        ("event_name::char(3) || http_status::char", "Signup200"),
+        ("interval '1.5' hour", dt.timedelta(minutes=90)),
+        ("sum(DISTINCT timestamp - '2024-02-28')", dt.timedelta(hours=36)),
+        ("[true, false]::text || [[1], [2]]::text", "{t,f}[[1], [2]]"),
+        ("http_status::real IN (200) AND 1.5::real IN (1.5, http_status)", True),
+        ("regexp_replace(event_name, 'S|Si', '-')", "-ignup"),
+        (r"regexp_like(chr(10) || event_name, '^S', 'm') AND event_name ~ '(?s)\x53[^[:punct:]]'", True),
+        ("(properties::jsonb)['page'] || (properties->'items')[1]", "p13"),
+        ("'a' < ANY(string_to_array(id, ',')) AND 'e' = ALL(string_to_array(id, ','))", True),
+        ("encode('a'::bytea, 'base64pad')", "YQ=="),
     ]:
         got = value(connection, f"SELECT {sql} FROM events")
         expect_equal((got, type(got)), (expected, type(expected)), sql)
     expect_equal(value(connection, "SELECT properties->%s = %s AND properties->'n' IN (%s) FROM events", ["page", "p1", "7"]), True)
+    rollup = "SELECT x, grouping(x), count(*) FROM (VALUES (10.0), (10.00), (10)) AS t (x) GROUP BY ROLLUP (x) ORDER BY 1"
+    expect_equal(connection.execute(rollup).fetchall(), [(10, 0, 3), (None, 1, 3)])
     expect_error(psycopg.Error, "|| of jsonb", value, connection, "SELECT context::jsonb || properties::jsonb ->> 'page' FROM events")
 
 

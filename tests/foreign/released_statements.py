@@ -80,6 +80,8 @@ FORMS = """properties.plan; properties.orderId; properties['plan']; properties->
     event_name ~ '\\b(?P<first>\\p{Lu})ignup\\z'; regexp_like(event_name, 's', 'is'); regexp_count(event_name, 'a', 2); to_timestamp('2024-01-01T00:00:00Z');
     extract(nanosecond FROM timestamp); string_to_array(http_path, service_name); array_remove([id, 'a'], id); [1, 2] < [1, 3]; [1.5] = [1.5];
     cardinality([[1], [2]]); [duration_ms] @> [0.0]; [1, 2, 3][2:http_status]; percentile_cont(duration_ms, 0.5) OVER (); stddev(DISTINCT http_status);
+    interval '1.5' hour; regexp_replace(event_name, 'S|Si', '-'); regexp_like(event_name, '^S', 'm'); duration_ms::real IN (12.5);
+    (properties::jsonb)['plan']; 'f' < ANY(string_to_array(http_path, '/')); to_char(timestamp, '%Y' || left(id, 1));
     'a'::bytea || 'b'::bytea; event_name::char(3); 86400 * 1000 * 1000; duration_ms / 0; [1, 2, 3][-1]; properties::jsonb->>'items.0.sku'"""
 # Each computed column as a user's name, beside each of two others.
 ALIASES = [

@@ -1,11 +1,11 @@
 //! PostgreSQL's regular expressions, run by Rust's library.
 //!
-//! PostgreSQL takes the longest match, or the shortest if the first quantifier is lazy. The library
-//! takes the first in the order of the pattern. A text for which they differ is refused.
+//! Of several matches at one place, the library takes the first in the order of the pattern, and
+//! PostgreSQL the longest. Released statements rely on the first.
 
-use regex_automata::nfa::thompson::{self, WhichCaptures};
+use regex_automata::nfa::thompson;
 use regex_automata::util::captures::Captures;
-use regex_automata::{Anchored, Input, MatchKind, meta};
+use regex_automata::{Input, meta};
 use regex_syntax::hir::{Hir, HirKind};
 use watershed_work::spend;
 
@@ -73,19 +73,31 @@ fn named_class(name: &str) -> Option<&'static str> {
     })
 }
 
-/// The pattern in the library's syntax, and whether it prefers the shortest match.
-pub(crate) fn translate(pattern: &str, flags: &str) -> Result<(String, bool)> {
-    let refused = |part: &str| {
-        fail(format!(
-            "{part} is not supported in the regular expression '{pattern:.60}'"
-        ))
-    };
+/// The pattern in the library's syntax. One that only the library can read means the same as over HTTP.
+pub(crate) fn translate(pattern: &str, flags: &str) -> Result<String> {
     if pattern.len() > PATTERN_BYTES_MAX {
         return fail(format!(
             "a regular expression has {} bytes, limit {PATTERN_BYTES_MAX}",
             pattern.len()
         ));
     }
+    rewrite(pattern, flags).or_else(|refusal| {
+        let own = match &*flags.replace('g', "") {
+            "" => pattern.to_owned(),
+            flags if flags.chars().all(char::is_alphabetic) => format!("(?{flags}){pattern}"),
+            _ => return Err(refusal),
+        };
+        let is_valid = regex_syntax::ast::parse::Parser::new().parse(&own).is_ok();
+        is_valid.then_some(own).ok_or(refusal)
+    })
+}
+
+fn rewrite(pattern: &str, flags: &str) -> Result<String> {
+    let refused = |part: &str| {
+        fail(format!(
+            "{part} is not supported in the regular expression '{pattern:.60}'"
+        ))
+    };
     if let Some(flag) = flags.chars().find(|flag| !"icgs".contains(*flag)) {
         return refused(&format!("the flag {flag}"));
     }
@@ -94,8 +106,8 @@ pub(crate) fn translate(pattern: &str, flags: &str) -> Result<(String, bool)> {
         None => (pattern, flags.trim_end_matches(['g', 's']).ends_with('i')),
     };
     let mut out = String::from(if ignores_case { "(?i)" } else { "" });
-    // The start of the class that is open, and the preference of the first quantifier.
-    let (mut class, mut is_lazy, mut depth) = (None, None, 0_usize);
+    // The start of the class that is open.
+    let mut class = None;
     while let Some(character) = rest.chars().next() {
         rest = &rest[character.len_utf8()..];
         let is_first = class.is_some_and(|start: usize| matches!(&out[start..], "[" | "[^"));
@@ -133,7 +145,6 @@ pub(crate) fn translate(pattern: &str, flags: &str) -> Result<(String, bool)> {
                 out.push('[');
             }
             ('(', None) => {
-                depth += 1;
                 out.push('(');
                 let named = rest.strip_prefix("?P<").and_then(|it| it.split_once('>'));
                 if let Some((_name, after)) = named {
@@ -149,46 +160,23 @@ pub(crate) fn translate(pattern: &str, flags: &str) -> Result<(String, bool)> {
             ('{', None) if !rest.starts_with(|next: char| next.is_ascii_digit()) => {
                 out.push_str(r"\{");
             }
-            ('*' | '+' | '?' | '{', None) => {
-                let end = (character == '{').then(|| rest.find('}')).flatten();
-                let bounds;
-                (bounds, rest) = rest.split_at(end.map_or(0, |at| at + 1));
-                let lazy;
-                (lazy, rest) = rest.split_at(usize::from(rest.starts_with('?')));
-                if rest.starts_with(['*', '+', '?']) {
-                    return refused("a quantifier of a quantifier");
-                }
-                out.extend([character.encode_utf8(&mut [0; 4]), bounds, lazy]);
-                if character != '{' || bounds.contains(',') {
-                    is_lazy.get_or_insert(!lazy.is_empty());
-                }
-            }
             ('.', None) => out.push_str("(?s:.)"),
-            _ => {
-                depth = depth.saturating_sub(usize::from(character == ')'));
-                if character == '|' && (depth == 0 || is_lazy.is_none()) {
-                    is_lazy = Some(false);
-                }
-                out.push(character);
-            }
+            _ => out.push(character),
         }
     }
-    Ok((out, is_lazy.unwrap_or(false)))
+    Ok(out)
 }
 
 pub(crate) struct Regex {
     source: (String, String),
-    first: meta::Regex,
-    /// It finds the ends of all matches.
-    all: meta::Regex,
-    is_lazy: bool,
+    compiled: meta::Regex,
     /// For each byte of a text, at most.
     steps: usize,
 }
 
 impl Regex {
     fn new(pattern: &str, flags: &str) -> Result<Self> {
-        let (translated, is_lazy) = translate(pattern, flags)?;
+        let translated = translate(pattern, flags)?;
         let refused = || {
             Error(format!(
                 "the regular expression '{pattern:.60}' is not valid, or too large"
@@ -210,21 +198,13 @@ impl Regex {
                 ));
             }
         }
-        let build = |kind, captures| {
-            let config = meta::Config::new()
-                .match_kind(kind)
-                .which_captures(captures)
-                .nfa_size_limit(Some(COMPILED_BYTES_MAX));
-            let built = meta::Builder::new()
-                .configure(config)
-                .build_from_hir(&regex);
-            built.ok().ok_or_else(refused)
-        };
+        let config = meta::Config::new().nfa_size_limit(Some(COMPILED_BYTES_MAX));
+        let built = meta::Builder::new()
+            .configure(config)
+            .build_from_hir(&regex);
         Ok(Self {
             source: (pattern.to_owned(), flags.to_owned()),
-            first: build(MatchKind::LeftmostFirst, WhichCaptures::All)?,
-            all: build(MatchKind::All, WhichCaptures::Implicit)?,
-            is_lazy,
+            compiled: built.ok().ok_or_else(refused)?,
             steps: (positions(&regex).max(1)).saturating_mul(1 + groups / GROUPS_PER_STEP),
         })
     }
@@ -240,31 +220,10 @@ impl Regex {
             ));
         }
         spend(steps);
-        let mut found = self.first.create_captures();
-        self.first
+        let mut found = self.compiled.create_captures();
+        self.compiled
             .search_captures(&Input::new(text).range(from..), &mut found);
-        let Some(whole) = found.get_match() else {
-            return Ok(None);
-        };
-        let ending_by = |end| {
-            Input::new(text)
-                .range(whole.start()..end)
-                .anchored(Anchored::Yes)
-        };
-        let is_same = match self.is_lazy {
-            true => whole.is_empty() || !self.all.is_match(ending_by(whole.end() - 1)),
-            false => self
-                .all
-                .search_half(&ending_by(text.len()))
-                .is_some_and(|end| end.offset() == whole.end()),
-        };
-        if !is_same {
-            return fail(format!(
-                "the regular expression '{:.60}' has several matches at one place; put longer alternatives first, and do not mix greedy and lazy quantifiers",
-                self.source.0
-            ));
-        }
-        Ok(Some(found))
+        Ok(found.is_match().then_some(found))
     }
 }
 

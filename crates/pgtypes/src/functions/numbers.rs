@@ -90,6 +90,7 @@ pub(super) const ALL: &[Entry] = &[
     ("log", NUMERICS, Some(|row| ok(row.numeric(1)?.log(&row.numeric(0)?)?))),
     ("scale", "numeric -> int4", Some(|row| ok(row.numeric(0)?.scale()))),
     ("_modifiers", "numeric int4 int4 -> numeric", Some(|row| ok(row.numeric(0)?.fit(row.int(1), row.int(2))?))),
+    ("_trimmed", NUMERIC, Some(|row| ok(row.numeric(0)?.trimmed()))),
     ("_key", "numeric -> text", Some(|row| match row.encoded(0) {
         Some(bytes) => ok(String::from_utf8_lossy(Numeric::key(bytes))),
         None => fail("a decimal has no key"),

@@ -49,7 +49,7 @@ pub(super) const ALL: &[Entry] = &[
     })),
     ("overlay", "text text int4 -> text; text text int4 int4 -> text", Some(overlay)),
 
-    ("_regex", "text text -> text", Some(|row| ok(regexes::translate(row.text(0), row.text(1))?.0))),
+    ("_regex", "text text -> text", Some(|row| ok(regexes::translate(row.text(0), row.text(1))?))),
     ("substring", "text text -> text", Some(|row| ok(groups(row, "")?.and_then(|all| all.into_iter().next()?)))),
     ("substring", "text text text -> text", Some(|_| fail("substring is not supported with an escape; use substring(text FROM 'regular expression')"))),
     ("regexp_match", "text text -> text[]; text text text -> text[]", Some(|row| Ok(groups(row, one_match(row)?)?.map_or(Value::Null, Value::Texts)))),

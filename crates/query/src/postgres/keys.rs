@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
-use datafusion::common::{Result, not_impl_err};
+use datafusion::common::Result;
+use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::functions_aggregate::expr_fn::min;
+use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{
     Aggregate, Distinct, Expr, ExprSchemable as _, LogicalPlan, Projection, col,
 };
@@ -97,10 +99,8 @@ fn grouped(planner: &Planner, aggregate: Aggregate) -> Result<LogicalPlan> {
                 .get_type(input)
                 .is_ok_and(|kind| Type::of(&kind).has_key())
     };
-    if let [Expr::GroupingSet(sets)] = &aggregate.group_expr[..]
-        && sets.distinct_expr().into_iter().any(needs_key)
-    {
-        return not_impl_err!("grouping sets of numerics, intervals or jsonb; round or cast them");
+    if let [Expr::GroupingSet(_)] = &aggregate.group_expr[..] {
+        return with_trimmed_sets(planner, aggregate);
     }
     if !aggregate.group_expr.iter().any(needs_key) {
         return Ok(LogicalPlan::Aggregate(aggregate));
@@ -124,4 +124,27 @@ fn grouped(planner: &Planner, aggregate: Aggregate) -> Result<LogicalPlan> {
         calls,
     )?);
     Projection::try_new(columns, Arc::new(groups)).map(LogicalPlan::Projection)
+}
+
+/// The keys of grouping sets are also their results, so numerics lose their trailing zeros instead.
+fn with_trimmed_sets(planner: &Planner, aggregate: Aggregate) -> Result<LogicalPlan> {
+    let input = Arc::clone(aggregate.input.schema());
+    let trim = |key: Expr| {
+        if has_one_form(&key) || key.get_type(&input)? != Type::Numeric.arrow() {
+            return Ok(Transformed::no(key));
+        }
+        let name = NamePreserver::new_for_projection().save(&key);
+        let trimmed = (planner.at(&input)).part("_trimmed", [(key, Type::Numeric)])?;
+        Ok(Transformed::yes(name.restore(trimmed)))
+    };
+    let groups = LogicalPlan::Aggregate(aggregate).map_expressions(|expr| {
+        expr.transform_up(|part| match &part {
+            Expr::GroupingSet(_) => part.map_children(trim),
+            Expr::AggregateFunction(call) if call.func.name() == "grouping" => {
+                part.map_children(trim)
+            }
+            _ => Ok(Transformed::no(part)),
+        })
+    });
+    Ok(groups?.data)
 }

@@ -258,9 +258,9 @@ fn mark(expr: &mut Expr) -> Result<(), QueryError> {
             data_type,
             format: None,
             array: false,
-        } if let Some(target) = Target::of(data_type)? => target.cast(take(value))?,
-        Expr::TypedString(typed) if let Some(target) = Target::of(&typed.data_type)? => {
-            target.cast(Expr::Value(typed.value.clone()))?
+        } if let Some(target) = Target::of(data_type) => target.cast(take(value)),
+        Expr::TypedString(typed) if let Some(target) = Target::of(&typed.data_type) => {
+            target.cast(Expr::Value(typed.value.clone()))
         }
         Expr::Interval(interval) => {
             marked(Mark::Cast("interval"), tree::text(interval_text(interval)?))
@@ -385,7 +385,7 @@ fn interval_text(interval: &Interval) -> Result<String, QueryError> {
             .is_some();
     match (text, &interval.leading_field) {
         (Some(text), None) => Ok(text),
-        (Some(text), Some(unit)) if !has_range && text.trim().parse::<i64>().is_ok() => {
+        (Some(text), Some(unit)) if !has_range && text.trim().parse::<f64>().is_ok() => {
             Ok(format!("{text} {unit}"))
         }
         _ => unsupported(format_args!("{interval}; write the units into the text")),

@@ -5,8 +5,7 @@ use datafusion::sql::sqlparser::ast::{
 };
 use watershed_pgtypes::Type;
 
-use super::{Mark, call, marked, tree, unsupported};
-use crate::QueryError;
+use super::{Mark, call, marked, tree};
 
 /// The type of a cast.
 pub(super) struct Target {
@@ -19,14 +18,12 @@ enum Limit {
     /// The precision, and the scale of a numeric.
     Digits(Vec<i64>),
     Characters(u64),
-    /// That of `char(n)`.
-    Padded(u64),
     Uuid,
 }
 
 impl Target {
     /// `None` for a type that only DataFusion has.
-    pub(super) fn of(written: &DataType) -> Result<Option<Self>, QueryError> {
+    pub(super) fn of(written: &DataType) -> Option<Self> {
         use DataType as T;
         let digits = |precision: &Option<u64>| {
             precision.map_or(Limit::None, |digits| {
@@ -58,12 +55,9 @@ impl Target {
                     }
                 },
             ),
-            T::Text | T::String(_) => ("text", Limit::None),
+            T::Text | T::String(_) | T::Char(_) | T::Character(_) => ("text", Limit::None),
             T::Varchar(size) | T::CharacterVarying(size) | T::CharVarying(size) => {
                 ("text", length(size).map_or(Limit::None, Limit::Characters))
-            }
-            T::Char(size) | T::Character(size) => {
-                ("text", Limit::Padded(length(size).unwrap_or(1)))
             }
             T::Uuid => ("text", Limit::Uuid),
             T::JSON => ("json", Limit::None),
@@ -85,19 +79,12 @@ impl Target {
                 precision: None,
             } => ("interval", Limit::None),
             T::Array(ArrayElemTypeDef::SquareBracket(element, _)) => {
-                return match Self::of(element)? {
-                    Some(Self {
-                        name,
-                        limit: Limit::None | Limit::Uuid,
-                    }) if !name.ends_with(']') => Ok(Some(Self {
-                        name: name + "[]",
-                        limit: Limit::None,
-                    })),
-                    Some(Self { name, .. }) if !name.ends_with(']') => {
-                        unsupported(format_args!("the type {written}"))
-                    }
-                    _ => Ok(None),
-                };
+                let Self { name, limit } = Self::of(element)?;
+                let is_ours = matches!(limit, Limit::None | Limit::Uuid) && !name.ends_with(']');
+                return is_ours.then(|| Self {
+                    name: name + "[]",
+                    limit: Limit::None,
+                });
             }
             T::Custom(name, modifiers) if modifiers.is_empty() => {
                 let name = tree::parts(name).pop().unwrap_or_default();
@@ -106,25 +93,22 @@ impl Target {
                     "varchar" | "bpchar" | "char" | "name" => "text".to_owned(),
                     _ => name,
                 };
-                return Ok(
-                    (name == "unknown" || Type::named(&name).is_some()).then_some(Self {
-                        name,
-                        limit: Limit::None,
-                    }),
-                );
+                return (name == "unknown" || Type::named(&name).is_some()).then_some(Self {
+                    name,
+                    limit: Limit::None,
+                });
             }
-            _ => return Ok(None),
+            _ => return None,
         };
-        Ok(Some(Self {
+        Some(Self {
             name: name.to_owned(),
             limit,
-        }))
+        })
     }
 
-    pub(super) fn cast(self, value: Expr) -> Result<Expr, QueryError> {
-        let text = tree::constant_text(&value);
+    pub(super) fn cast(self, value: Expr) -> Expr {
         let value = marked(Mark::Cast(&self.name), value);
-        Ok(match self.limit {
+        match self.limit {
             Limit::None => value,
             Limit::Digits(sizes) => call(
                 "_modifiers",
@@ -134,14 +118,6 @@ impl Target {
             ),
             Limit::Characters(count) => call("left", [value, tree::number(count.cast_signed())]),
             Limit::Uuid => call("_uuid", [value]),
-            Limit::Padded(count)
-                if text.is_some_and(|text| {
-                    !text.ends_with(' ') && text.chars().count() as u64 == count
-                }) =>
-            {
-                value
-            }
-            Limit::Padded(_) => return unsupported("the type char(n); use text or varchar(n)"),
-        })
+        }
     }
 }

@@ -97,14 +97,13 @@ impl Typing<'_> {
                 self.of_ordered(call.of(name, ordered)?, stored, kind)
             }
             ("min" | "max", 1)
-                if matches!(
-                    kind,
-                    Type::Json | Type::Jsonb | Type::Array(Interval | Type::Json | Type::Jsonb)
-                ) =>
+                if matches!(kind, Type::Array(Interval | Type::Json | Type::Jsonb)) =>
             {
                 not_impl_err!("{name} of {}", kind.name())
             }
-            ("min" | "max", 1) if kind == Numeric.array() => {
+            ("min" | "max", 1)
+                if matches!(kind, Type::Json | Type::Jsonb | Type::Array(Numeric)) =>
+            {
                 Ok(call.with(self.all_plain(arguments)?))
             }
             ("percentile_cont", 2) if call.is_window() => Ok(call.with(self.all_plain(arguments)?)),
@@ -119,7 +118,9 @@ impl Typing<'_> {
             ("count", 1) if is_distinct => {
                 Ok(call.with(vec![self.own_key(arguments.remove(0).expr)?]))
             }
-            ("count", _) => Ok(call.with(arguments.into_iter().map(|one| one.expr).collect())),
+            ("count" | "grouping", _) => {
+                Ok(call.with(arguments.into_iter().map(|one| one.expr).collect()))
+            }
             ("lag" | "lead", 3) => {
                 let offset = self.plain(arguments.remove(1))?;
                 let (mut values, _) = self.unified(arguments)?;
@@ -264,7 +265,13 @@ impl Aggregate<'_> {
                 typing.cast(Typed::new(self.of_doubles("sum", value)?, Float8), kind)?,
                 kind,
             ),
-            _ if self.is_distinct => return not_impl_err!("DISTINCT in a sum of intervals"),
+            _ if self.is_distinct => {
+                let value = (typing.cast(value, Interval)?, Interval);
+                let seconds = typing.part("date_part", [(lit("epoch"), Text), value])?;
+                let total = (self.of("sum", seconds)?, Float8);
+                let second = typing.cast(Typed::new(lit("1 s"), Text), Interval)?;
+                Typed::new(typing.part("*", [total, (second, Interval)])?, Interval)
+            }
             _ => {
                 let value = typing.cast(value, Interval)?;
                 let part = |at: i32| {

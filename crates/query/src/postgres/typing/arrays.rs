@@ -4,7 +4,7 @@ use arrow::array::Array as _;
 use arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue, not_impl_err};
 use datafusion::logical_expr::expr::ScalarFunction;
-use datafusion::logical_expr::{Expr, Operator, cast, lit, when};
+use datafusion::logical_expr::{Expr, Operator, binary_expr, cast, lit, when};
 use watershed_pgtypes::Type;
 
 use super::calls::engine;
@@ -179,10 +179,7 @@ impl Typing<'_> {
             all.reverse();
         }
         match name {
-            "@>" | "<@" => {
-                let is_known = self.copy(&all[0])?.is_not_null();
-                when(is_known, engine("array_has_all", all)?).end()
-            }
+            "@>" | "<@" => engine("array_has_all", all),
             "&&" => engine("array_has_any", all),
             "array_position" => Ok(cast(engine(name, all)?, DataType::Int32)),
             "array_positions" => Ok(cast(engine(name, all)?, Type::Int4.array().arrow())),
@@ -195,10 +192,10 @@ impl Typing<'_> {
             call.name().to_owned(),
             self.all_typed(std::mem::take(&mut call.args))?,
         );
-        let whole = parts.remove(0);
-        if matches!(whole.kind, Type::Json | Type::Jsonb) {
-            return not_impl_err!("a subscript of JSON; use ->");
-        }
+        let whole = match parts.remove(0) {
+            json if matches!(json.kind, Type::Json | Type::Jsonb) => self.plain(json)?,
+            other => other.expr,
+        };
         let mut positions = self.all_plain(parts)?;
         let is_positive =
             |one: &Expr| matches!(one.as_literal(), Some(ScalarValue::Int64(Some(1..))));
@@ -207,7 +204,7 @@ impl Typing<'_> {
         }
         Ok(call
             .func
-            .call([whole.expr].into_iter().chain(positions).collect()))
+            .call([whole].into_iter().chain(positions).collect()))
     }
 
     /// `value = ANY (array)` and its like.
@@ -240,9 +237,15 @@ impl Typing<'_> {
         let elements = match array.expr {
             Expr::ScalarFunction(call) if call.name() == "make_array" => call.args,
             _ if let Some(all) = constants(&array.expr) => all.into_iter().map(lit).collect(),
-            _ if is_membership => {
+            // All elements pass if none fails.
+            _ if let Some(test) = if is_any {
+                operator
+            } else {
+                operator.and_then(|it| it.negate())
+            } =>
+            {
                 return self
-                    .has(value, array)
+                    .has(value, test, array)
                     .map(|has| if is_any { has } else { !has });
             }
             _ if array.constant().is_some() => return null(Type::Bool),
@@ -265,11 +268,16 @@ impl Typing<'_> {
         ))
     }
 
-    fn has(self, value: Typed, array: Typed) -> Result<Expr> {
+    fn has(self, value: Typed, test: Operator, array: Typed) -> Result<Expr> {
         let kind = value
             .kind
             .shared_with(element(array.kind))
             .unwrap_or(element(array.kind));
+        let kind = if kind == Type::Numeric {
+            Type::Float8
+        } else {
+            kind
+        };
         let (array, value) = (self.key(array, kind.array())?, self.cast(value, kind)?);
         let has_null =
             engine("array_position", vec![self.copy(&array)?, null(kind)?])?.is_not_null();
@@ -278,7 +286,15 @@ impl Typing<'_> {
             .copy(&value)?
             .is_not_null()
             .and(self.copy(&array)?.is_not_null());
-        when(engine("array_has", vec![array, value])?, lit(true))
+        let passes = |extreme| -> Result<Expr> {
+            let extreme = engine(extreme, vec![self.copy(&array)?])?;
+            Ok(binary_expr(self.copy(&value)?, test, extreme))
+        };
+        let is_found = match test {
+            Operator::Eq => engine("array_has", vec![array, value])?,
+            _ => passes("array_min")?.or(passes("array_max")?),
+        };
+        when(is_found, lit(true))
             .when(is_empty.or(is_known.and(!has_null)), lit(false))
             .end()
     }

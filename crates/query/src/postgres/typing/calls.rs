@@ -69,6 +69,7 @@ fn is_of_our_dialect(name: &str, arguments: &[Typed]) -> bool {
     match name {
         "string_to_array" => arguments.iter().skip(1).any(may_be_null),
         "array_to_string" => arguments.iter().skip(2).any(may_be_null),
+        "encode" | "decode" => texts.nth(1).flatten() == Some("base64pad"),
         "extract" | "date_part" => texts
             .next()
             .flatten()
@@ -182,7 +183,7 @@ impl Typing<'_> {
         let missing = || plan_datafusion_err!("no function {name} for ({types}); add casts");
         // PostgreSQL has functions for these that we lack.
         let is_special = |one: &Typed| matches!(one.kind, Type::Bytea | Type::Json | Type::Jsonb);
-        if arguments.iter().any(is_special) {
+        if name != "encode" && arguments.iter().any(is_special) {
             return Err(missing());
         }
         let mut arguments = self.all_plain(arguments)?;

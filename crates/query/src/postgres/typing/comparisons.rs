@@ -82,14 +82,19 @@ impl Typing<'_> {
             .collect()
     }
 
-    pub(super) fn is_in(self, value: Typed, list: Vec<Typed>, is_negated: bool) -> Result<Expr> {
+    pub(super) fn is_in(
+        self,
+        mut value: Typed,
+        list: Vec<Typed>,
+        is_negated: bool,
+    ) -> Result<Expr> {
         // PostgreSQL compares several constants as reals, and other numbers as doubles.
         let is_exact = |one: &Typed| one.kind.is_integer() || one.kind == Type::Numeric;
         if value.kind == Type::Float4
             && list.iter().any(is_exact)
-            && (list.len() == 1 || list.iter().any(|one| one.constant().is_none()))
+            && (list.len() == 1 || list.iter().any(|one| one.expr.any_column_refs()))
         {
-            return plan_err!("IN of a real with other numbers; cast them to one type");
+            value = Typed::new(self.cast(value, Type::Float8)?, Type::Float8);
         }
         let value = list
             .iter()

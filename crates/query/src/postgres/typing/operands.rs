@@ -2,6 +2,7 @@
 
 use arrow::datatypes::DataType;
 use datafusion::common::{Result, ScalarValue, internal_datafusion_err, not_impl_err, plan_err};
+use datafusion::functions::string::expr_fn::replace;
 use datafusion::logical_expr::expr::Placeholder;
 use datafusion::logical_expr::{ColumnarValue, Expr, ExprSchemable as _, cast, lit};
 use watershed_pgtypes::{Function, Type};
@@ -163,7 +164,6 @@ impl Typing<'_> {
             (Unknown, _, text @ Expr::Literal(..)) => self.cast(Typed::new(text, Text), to),
             (Text, Text, expr) => Ok(expr),
             (_, _, expr) if arrow == to.arrow() => Ok(expr),
-            (Array(Bool), Text, _) => not_impl_err!("the text of an array of booleans"),
             (Array(element), Text, expr) if *element != Unknown => {
                 let texts = self.cast(
                     Typed {
@@ -173,7 +173,11 @@ impl Typing<'_> {
                     },
                     Text.array(),
                 )?;
-                self.part("_array_text", [(texts, Text.array())])
+                let mut text = self.part("_array_text", [(texts, Text.array())])?;
+                for word in ["true", "false"].into_iter().filter(|_| *element == Bool) {
+                    text = replace(text, lit(word), lit(&word[..1]));
+                }
+                Ok(text)
             }
             (Text, Array(_), expr) => self.cast(
                 Typed::new(self.part("_array", [(expr, Text)])?, Text.array()),
@@ -190,9 +194,6 @@ impl Typing<'_> {
             // PostgreSQL has no such cast, and our dialect may.
             (_, Numeric, expr) => {
                 self.cast(Typed::new(cast(expr, DataType::Float64), Float8), Numeric)
-            }
-            (Other, Text | Type::Json | Type::Jsonb, _) => {
-                not_impl_err!("the text of a row, a map or a nested array")
             }
             (_, Type::Json | Type::Jsonb, _) | (Type::Json | Type::Jsonb, ..) => {
                 plan_err!("no cast from {} to {}", from.name(), to.name())
@@ -254,7 +255,7 @@ impl Typing<'_> {
     pub(in crate::postgres) fn key(self, value: Typed, kind: Type) -> Result<Expr> {
         let expr = self.cast(value, kind)?;
         match kind {
-            Type::Json => plan_err!("json has no equality or order; cast it to jsonb"),
+            Type::Json => self.plain(Typed::new(expr, kind)),
             Type::Array(element) if element.has_key() => {
                 not_impl_err!("comparing values of the type {}", kind.name())
             }
