@@ -19,6 +19,8 @@ use crate::format::encoding::DERIVED_PREFIX;
 
 /// The key under which a [`Derivation::Path`] has its value.
 pub const DERIVED_KEY: &str = "V";
+/// The names of settled files have it too, so that maintenance renews older templates.
+pub(crate) const TEMPLATE_VERSION: u8 = 2;
 const FOOTER_KEY: &str = "watershed.derived";
 /// Far from the ids of both our columns and those of other engines.
 const FIRST_ID: i32 = 500_000;
@@ -47,7 +49,7 @@ impl Derivation {
             Self::Path(path) => format!("{of}:path:1:{path}"),
             Self::SpanKind => format!("{of}:span_kind:1"),
             Self::SpanWeight => format!("{of}:span_weight:1"),
-            Self::LogTemplate => format!("{of}:log_template:2"),
+            Self::LogTemplate => format!("{of}:log_template:{TEMPLATE_VERSION}"),
         }
     }
 }

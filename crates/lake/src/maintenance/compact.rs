@@ -35,6 +35,7 @@ use std::thread;
 
 use iceberg::spec::Operation;
 
+use crate::derived::TEMPLATE_VERSION;
 use crate::maintenance::marks::{ENTRIES_WORTH_A_MARK, Mark};
 use crate::maintenance::round::TableProgress;
 use crate::manifest_entry::Entry;
@@ -155,7 +156,7 @@ impl EventTable {
         let (target_bytes, decoded_bytes_max) = (limits.target_bytes, limits.decoded_bytes_max);
         let (from, to) = (finest.as_str(), coarsest.as_str());
         let mark = Mark {
-            rule: format!("{from} {to} {target_bytes} {decoded_bytes_max} v2"),
+            rule: format!("{from} {to} {target_bytes} {decoded_bytes_max} v2 t{TEMPLATE_VERSION}"),
             sequence: *progress.horizon.get_or_insert(pinned.sequence()),
             at_us: now_us,
             deleted: None,

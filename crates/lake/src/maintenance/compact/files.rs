@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use uuid::Uuid;
 
 use crate::LakeError;
+use crate::derived::TEMPLATE_VERSION;
 use crate::format::encoding::Grade;
 use crate::format::paths::Folders;
 use crate::maintenance::expire::gone;
@@ -20,7 +21,8 @@ pub(crate) const SETTLED: &str = "settled";
 /// Follows that prefix since release 0.1.3: the version of the layout.
 const LAYOUT: &str = "v2-";
 
-/// The name of a file that maintenance has written: `KIND-UUID-N.parquet`, or with the layout after the kind.
+/// The name of a file that maintenance has written: `KIND-UUID-N.parquet`. A settled one has the
+/// layout after the kind, and the version of its templates at the end, where release 0.1.3 ignores it.
 pub(crate) struct Name<'a> {
     pub(crate) kind: &'a str,
     has_layout: bool,
@@ -48,9 +50,12 @@ pub(crate) fn grade_of(path: &str) -> Grade {
     }
 }
 
-/// Whether an earlier release has settled a data file, without slices and derived columns.
-pub(super) fn is_outdated(path: &str) -> bool {
-    grade_of(path) == Grade::Settled && !Name::of(path).has_layout
+/// Whether an earlier release has settled a data file, without the slices and derived columns that it needs.
+pub(super) fn is_outdated(path: &str, has_logs: bool) -> bool {
+    let name = Name::of(path);
+    let version = name.rest.trim_end_matches(".parquet").rsplit_once("-t");
+    let version = version.and_then(|(_, digits)| digits.parse().ok());
+    name.kind == SETTLED && (!name.has_layout || has_logs && version < Some(TEMPLATE_VERSION))
 }
 
 /// Whether maintenance has written a data file.
@@ -141,11 +146,12 @@ pub(crate) struct Names(Written, Grade);
 
 impl FileNameGenerator for Names {
     fn generate_file_name(&self) -> String {
-        let (kind, layout) = match self.1 {
-            Grade::Fresh => (self.0.kind, ""),
-            Grade::Settled => (SETTLED, LAYOUT),
-        };
         let (round, count) = (self.0.round, self.0.paths().len());
-        format!("{kind}-{layout}{round}-{count}.parquet")
+        match self.1 {
+            Grade::Fresh => format!("{}-{round}-{count}.parquet", self.0.kind),
+            Grade::Settled => {
+                format!("{SETTLED}-{LAYOUT}{round}-{count}-t{TEMPLATE_VERSION}.parquet")
+            }
+        }
     }
 }

@@ -96,8 +96,10 @@ pub(super) fn outdated(
     let groups = |mut placed: Placed| {
         // Points have neither slices nor derived columns.
         let gains = placed.partition.event_type != EventType::Metric.as_str();
-        (placed.files)
-            .retain(|file| gains && is_outdated(&file.path) && is_worth_settling(file, limits));
+        let has_logs = placed.partition.event_type == EventType::Log.as_str();
+        (placed.files).retain(|file| {
+            gains && is_outdated(&file.path, has_logs) && is_worth_settling(file, limits)
+        });
         placed.files.into_iter().map(move |file| Group {
             partition: placed.partition.clone(),
             files: vec![file],
@@ -276,6 +278,18 @@ mod tests {
         let partitions = vec![old(50), old(40), old(30), closed(&[3]), points, current];
         let picked = outdated(partitions, &LIMITS, 1);
         assert_eq!(Vec::from_iter(picked.iter().map(Group::bytes)), [30, 40]);
+    }
+
+    #[test]
+    fn logs_settle_again_if_their_templates_are_older() {
+        let current = crate::derived::TEMPLATE_VERSION;
+        let [older, same, newer] = [current - 1, current, current + 1].map(|it| format!("-t{it}"));
+        for (end, count) in [("", 1), (&older, 1), (&same, 0), (&newer, 0)] {
+            let mut logs = closed(&[1]);
+            logs.partition.event_type = "log".to_owned();
+            logs.files[0].path = format!("data/settled-v2-0{end}.parquet");
+            assert_eq!(outdated(vec![logs], &LIMITS, 1).len(), count, "{end}");
+        }
     }
 
     #[test]
