@@ -102,6 +102,7 @@ impl PhysicalExprAdapter for Adapter {
             let value = text.or_else(|| buckets::only_bucket(&part, &self.file));
             Ok(match value {
                 Some(value) => Transformed::yes(lit(value)),
+                None if buckets::holds_for_all(&part, &self.file) => Transformed::yes(lit(true)),
                 None => Transformed::no(part),
             })
         })?;

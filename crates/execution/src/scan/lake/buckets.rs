@@ -1,13 +1,13 @@
-//! Roundings of `timestamp`, and their value in a file that is within one bucket.
+//! Roundings and bounds of `timestamp`, and their value in a file that is within one bucket or range.
 
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::Schema;
 use datafusion::common::ScalarValue;
-use datafusion::logical_expr::ColumnarValue;
+use datafusion::logical_expr::{ColumnarValue, Operator};
 use datafusion::physical_expr::ScalarFunctionExpr;
-use datafusion::physical_expr::expressions::{Column, Literal, lit};
+use datafusion::physical_expr::expressions::{BinaryExpr, Column, Literal, lit};
 use datafusion::physical_plan::PhysicalExpr;
 use watershed_schema::arrow::UTC;
 
@@ -51,4 +51,25 @@ pub(super) fn only_bucket(expr: &Expr, file: &Schema) -> Option<ScalarValue> {
     round(first_us).filter(|first| {
         round(last_us).as_ref() == Some(first) && runtime::applies(Optimization::TimeBuckets)
     })
+}
+
+/// Whether `expr` is a bound of `timestamp` that all rows of a file are within.
+pub(super) fn holds_for_all(expr: &Expr, file: &Schema) -> bool {
+    if let Some(test) = expr.downcast_ref::<BinaryExpr>()
+        && let Some(time) = test.left().downcast_ref::<Column>()
+        && time.name() == watershed_schema::Column::Timestamp.name()
+        && let Some(bound) = test.right().downcast_ref::<Literal>()
+        && let ScalarValue::TimestampMicrosecond(Some(bound_us), _) = *bound.value()
+        && let Some((first_us, last_us)) = watershed_lake::time_bounds(file)
+    {
+        let holds = match test.op() {
+            Operator::Gt => first_us > bound_us,
+            Operator::GtEq => first_us >= bound_us,
+            Operator::Lt => last_us < bound_us,
+            Operator::LtEq => last_us <= bound_us,
+            _ => false,
+        };
+        return holds && runtime::applies(Optimization::TimeBuckets);
+    }
+    false
 }

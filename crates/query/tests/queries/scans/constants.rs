@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use fastrand::Rng;
-use watershed_query::Engine;
+use watershed_query::{Engine, Optimization};
 use watershed_schema::ShardId;
 
 use super::cold::{Cold, HOUR_US, LIMITS, SHARD};
@@ -95,4 +95,30 @@ async fn constants_combine_with_other_columns() {
     };
     let expected = [last(i64::MIN..0), last(0..i64::MAX)].map(|at| at.to_string());
     assert_eq!(query(&engine, "default", sql).await, expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn range_reads_only_the_files_that_it_cuts() {
+    let (cold, engine, events) = world().await;
+    let engine = engine.without(&[Optimization::CachedStates]);
+    // This loads the footers.
+    query(&engine, "default", "SELECT max(id) FROM events").await;
+    cold.store.take(".parquet");
+    let last_us = 2 * HOUR_US - 1;
+    for (after, before, range, files_read) in [
+        (">=", "<=", -HOUR_US..=last_us, 0),
+        (">", "<=", 1 - HOUR_US..=last_us, 1),
+        (">=", "<", -HOUR_US..=last_us - 1, 1),
+    ] {
+        let sql = format!(
+            "SELECT '' || count(*) FROM events WHERE timestamp {after} '1969-12-31T23:00:00Z' \
+             AND timestamp {before} '1970-01-01T01:59:59.999999Z'"
+        );
+        let count = events
+            .iter()
+            .filter(|one| range.contains(&one.at_us))
+            .count();
+        assert_eq!(query(&engine, "default", &sql).await, [count.to_string()]);
+        assert_eq!(cold.store.take(".parquet").len(), files_read, "{sql}");
+    }
 }
