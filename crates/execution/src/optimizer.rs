@@ -8,3 +8,4 @@ pub mod single_phase;
 pub mod substring;
 mod time_buckets;
 pub mod unused_columns;
+pub(crate) mod window_keys;

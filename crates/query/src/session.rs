@@ -17,7 +17,7 @@ use crate::runtime::pool::QueryPool;
 use crate::runtime::{BATCH_ROWS_MAX, Scope};
 use crate::semantics::instants::MarkInstants;
 use crate::upstream::unique_keys::ForgetWrongKeys;
-use crate::upstream::{aggregate_filters, aggregate_schema, struct_fields};
+use crate::upstream::{aggregate_filters, aggregate_schema, struct_fields, window_limits};
 use crate::{functions, spill};
 
 pub(crate) use analyzer::rewrite_expressions;
@@ -58,6 +58,7 @@ pub(crate) fn limited(memory_bytes: usize, partitions: usize) -> Result<SessionS
     aggregate_filters::correct(config.options_mut());
     aggregate_schema::correct(config.options_mut());
     struct_fields::correct(config.options_mut());
+    window_limits::correct(config.options_mut());
     if scope.is_spilling()
         && let MemoryLimit::Finite(bytes) = pool.memory_limit()
     {

@@ -33,6 +33,8 @@ pub(crate) mod struct_fields;
 pub(crate) mod top_groups;
 pub(crate) mod unique_keys;
 pub(crate) mod volatile;
+pub(crate) mod wildcards;
+pub(crate) mod window_limits;
 
 pub(crate) use watershed_execution::upstream::{aggregate_shortcuts, window_frames};
 

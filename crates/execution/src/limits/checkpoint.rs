@@ -30,6 +30,7 @@ use datafusion_distributed::NetworkBoundaryExt as _;
 use futures::{TryStreamExt as _, stream};
 use watershed_memory::Reservation;
 
+use crate::optimizer::window_keys;
 use crate::plans::{is_join, with_inputs};
 use crate::runtime::{Scope, check_cancelled, width};
 
@@ -82,7 +83,12 @@ fn above(plan: Plan, consumer: Consumer) -> Result<Plan> {
     }
     let children = plan.children().into_iter().enumerate();
     let children = children
-        .map(|(index, child)| above(Arc::clone(child), consumer_of(&plan, index)))
+        .map(|(index, child)| {
+            above(
+                window_keys::sorted(&plan, child)?,
+                consumer_of(&plan, index),
+            )
+        })
         .collect::<Result<Vec<_>>>()?;
     let input = if children.is_empty() {
         plan

@@ -3,15 +3,16 @@
 //! DataFusion fails to derive the range of such a key. Its last check of the plan then does not
 //! recognise the order, even directly above the sort.
 
-use datafusion::common::Result;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
-use datafusion::physical_expr::{LexOrdering, LexRequirement};
+use datafusion::common::{Result, plan_err};
+use datafusion::physical_expr::{LexRequirement, PhysicalSortExpr};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::sanity_checker::check_plan_sanity;
 use datafusion::physical_plan::ExecutionPlanProperties as _;
 use datafusion::physical_plan::distribution_requirements::ChildSatisfactionOptions;
 use datafusion::physical_plan::execution_plan::InvariantLevel;
+use datafusion::physical_plan::union::UnionExec;
 
 use crate::plans::Plan;
 
@@ -26,7 +27,12 @@ impl PhysicalOptimizerRule for CheckPlan {
                 Err(_) if gets_what_it_requires(node)? => {
                     node.check_invariants(InvariantLevel::Executable)?;
                 }
-                checked => checked?,
+                // Its message has the files of the plan, which only operators may see.
+                Err(_) => plan_err!(
+                    "the keys of an order, a window or a group cannot be planned; \
+                     compute them as columns of a subquery"
+                )?,
+                Ok(()) => {}
             }
             Ok(TreeNodeRecursion::Continue)
         })?;
@@ -50,11 +56,8 @@ fn gets_what_it_requires(node: &Plan) -> Result<bool> {
         .into_iter()
         .zip(node.required_input_ordering());
     for (at, (input, order)) in inputs.enumerate() {
-        let known = input.equivalence_properties().oeq_class();
-        let is_sorted =
-            order.is_none_or(|order| known.iter().any(|known| starts_with(known, order.first())));
         let subsets = ChildSatisfactionOptions::new().with_allow_subset(true);
-        if !is_sorted
+        if order.is_some_and(|order| !is_sorted(input, order.first()))
             || !partitions
                 .child_satisfaction(at, &**input, subsets)?
                 .is_satisfied()
@@ -65,11 +68,25 @@ fn gets_what_it_requires(node: &Plan) -> Result<bool> {
     Ok(true)
 }
 
-fn starts_with(known: &LexOrdering, required: &LexRequirement) -> bool {
-    known.len() >= required.len()
-        && known.iter().zip(required.iter()).all(|(known, required)| {
-            *known.expr == *required.expr && required.options.is_none_or(|it| it == known.options)
-        })
+/// Whether each partition has this order. A union, such as that of the tiers, forgets it too.
+fn is_sorted(rows: &Plan, required: &LexRequirement) -> bool {
+    if rows.is::<UnionExec>() {
+        return rows.children().iter().all(|part| is_sorted(part, required));
+    }
+    let known = rows.equivalence_properties();
+    let varies = |key: &_| known.is_expr_constant(key).is_none();
+    let starts_with_it = |order: &[PhysicalSortExpr]| {
+        let mut keys = order.iter().filter(|key| varies(&key.expr));
+        required
+            .iter()
+            .filter(|key| varies(&key.expr))
+            .all(|wanted| {
+                keys.next().is_some_and(|key| {
+                    *key.expr == *wanted.expr && wanted.options.is_none_or(|it| it == key.options)
+                })
+            })
+    };
+    starts_with_it(&[]) || known.oeq_class().iter().any(|order| starts_with_it(order))
 }
 
 #[cfg(test)]

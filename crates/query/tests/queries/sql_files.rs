@@ -1,5 +1,6 @@
 //! Runs each file of `tests/sql` over the hot tier and over the lake, with and without optimizations.
 //! Without them, every sort, join, window and grouping spills. Both are repeated on three nodes.
+//! One more run has the later half of the last `INSERT` in the hot tier, and the rest in the lake.
 //!
 //! The format is that of `sqllogictest`; rows are compared in sorted order. `INSERT INTO events`
 //! stores rows in the tier under test. Every error must be the client's, and short.
@@ -15,7 +16,7 @@ use datafusion::prelude::SessionContext;
 use sqllogictest::{AsyncDB, DBOutput, DefaultColumnType, Runner};
 use watershed_query::{Engine, ErrorKind, Optimization, QueryError};
 use watershed_schema::arrow::data_type;
-use watershed_schema::{BatchBuilder, Column, EventBatch, EventWriter, Kind, TenantId};
+use watershed_schema::{BatchBuilder, Column, EventBatch, EventWriter, Kind, Seq, TenantId};
 
 use crate::support::cluster::cluster;
 use crate::support::cold::{Cold, LIMITS, SHARD};
@@ -47,13 +48,16 @@ fn every_file_has_a_test() {
 
 async fn run(name: &str) {
     let spilling: &[_] = &[Optimization::InMemory];
-    for tier in ["hot", "lake"] {
+    for (tier, modes) in [("hot", 4), ("lake", 4), ("both", 1)] {
         for (off, is_distributed) in [
             (&[][..], false),
             (Optimization::ALL, false),
             (&[], true),
             (spilling, true),
-        ] {
+        ]
+        .into_iter()
+        .take(modes)
+        {
             let mut runner = Runner::new(|| Database::open(tier, off, is_distributed));
             runner
                 .run_script_async("control sortmode rowsort")
@@ -120,12 +124,18 @@ impl AsyncDB for Database {
             let events = inserted(sql).await.expect(sql);
             let count = events.len() as u64;
             self.hot.push(SHARD, Arc::new(events));
-            if self.tier == "lake" {
-                let all = [(SHARD, self.hot.tail(SHARD))];
-                self.hot.archive(&self.cold.lake, &all).await;
+            let (archived, expected): (_, &[_]) = match (self.tier, self.hot.tail(SHARD)) {
+                ("hot", _) => (None, &[["hot"]]),
+                ("both", tail) if count > 1 => {
+                    (Some(Seq(tail.0 - count / 2)), &[["hot"], ["lake"]])
+                }
+                (_, tail) => (Some(tail), &[["lake"]]),
+            };
+            if let Some(end) = archived {
+                self.hot.archive(&self.cold.lake, &[(SHARD, end)]).await;
             }
-            let tiers = self.query("SELECT DISTINCT _tier FROM events").await?;
-            assert_eq!(tiers, [[self.tier]]);
+            let tiers = self.query("SELECT DISTINCT _tier FROM events ORDER BY 1");
+            assert_eq!(tiers.await?, expected);
             return Ok(DBOutput::StatementComplete(count));
         }
         let rows = self.query(sql).await.inspect_err(|error| {
