@@ -164,6 +164,8 @@ impl Scope {
 
     pub fn cancel(&self) {
         self.is_cancelled.store(true, Relaxed);
+        // A client that does not read keeps the scope after the work has ended.
+        self.results.lock().clear();
     }
 
     /// Whether the query was cancelled or has exceeded a limit.
