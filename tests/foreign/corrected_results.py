@@ -21,7 +21,7 @@ PATTERNS: dict[str, list[tuple[str, str]]] = {
     "times with and without a zone": [(r"cases-time-zones: .*('Asia/Tokyo'| DATE '|ZONE '\+02:00' =)", "rows"), (" HTTP expressions: .*AT TIME ZONE", "rows")],
     "times before 1970 in a coarser unit": [(r"cases-all-years: .* AS early", "rows")],
     "orders of unions and after `OFFSET`": [(r"cases-rewrites: .*(OFFSET|UNION ALL.*ORDER BY)", "rows")],
-    "statements that were simplified too much": [(r"cases-rewrites: SELECT (DISTINCT a |n \+ 1|to_char|-\(|array_has_all|.*(coalesce\(nullif|DISTINCT FROM))", VALUES)],
+    "statements that were simplified too much": [(r"cases-rewrites: SELECT (DISTINCT a |n \+ 1|to_char|-\(|array_has_all|.*(AS mirrored|coalesce\(nullif|DISTINCT FROM))", VALUES)],
     "an alias with the name of a computed column": [
         (r'^7679caa .*(shop: .* AS "\w+"|cases-definitions: .* AS http_route).* GROUP BY', "rows"),
         (r'^6d4bc65 .* AS "person_id".* GROUP BY', "rows"),
@@ -56,6 +56,7 @@ PATTERNS: dict[str, list[tuple[str, str]]] = {
     ],
     "forms that PostgreSQL's protocol refuses": [
         (" PostgreSQL ", r"error: .*(to_char: the pattern|out of range for a (sum|power))"),
+        (r" PostgreSQL .* USING \(", "error: .*Ambiguous reference"),
     ],
     "`^`, `\\|`, `&`, `<<` and `>>`": [(r" \^ ", "names|type|rows")],
     "differences of times, and a date plus an interval": [(r"(?i)(extract\(\w+ FROM d\)|(DATE '|make_date\().*interval)", "type|rows")],

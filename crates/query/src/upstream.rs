@@ -23,6 +23,7 @@ pub(crate) mod in_lists;
 pub(crate) mod in_subqueries;
 pub(crate) mod join_filters;
 pub(crate) mod lossy_casts;
+pub(crate) mod mirrored_equalities;
 pub(crate) mod multisets;
 pub(crate) mod named_windows;
 pub(crate) mod offsets;

@@ -29,6 +29,7 @@ use crate::upstream::computed_orders::CheckPlan;
 use crate::upstream::constant_keys::KeepConstantKeys;
 use crate::upstream::distinct_limits::UnlimitSortedDistinct;
 use crate::upstream::join_filters::BelowJoins;
+use crate::upstream::mirrored_equalities::ConstantsLast;
 use crate::upstream::unique_keys::{DEPENDENT_RULES, ForgetWrongKeys};
 use crate::upstream::volatile::{self, UnlessVolatile};
 
@@ -49,6 +50,9 @@ pub(super) fn logical() -> Result<Vec<LogicalRule>> {
     }
     for at in positions(rules.iter().map(|rule| rule.name()), volatile::RULE)? {
         rules[at] = Arc::new(UnlessVolatile(Arc::clone(&rules[at])));
+    }
+    for at in positions(rules.iter().map(|rule| rule.name()), ConstantsLast.name())? {
+        rules[at] = Arc::new(ConstantsLast);
     }
     rules.push(Arc::new(PersonPresence));
     rules.push(Arc::new(DerivedOperands));
