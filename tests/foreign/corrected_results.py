@@ -21,7 +21,7 @@ PATTERNS: dict[str, list[tuple[str, str]]] = {
     "times with and without a zone": [(r"cases-time-zones: .*('Asia/Tokyo'| DATE '|ZONE '\+02:00' =)", "rows"), (" HTTP expressions: .*AT TIME ZONE", "rows")],
     "times before 1970 in a coarser unit": [(r"cases-all-years: .* AS early", "rows")],
     "orders of unions and after `OFFSET`": [(r"cases-rewrites: .*(OFFSET|UNION ALL.*ORDER BY)", "rows")],
-    "statements that were simplified too much": [(r"cases-rewrites: SELECT (DISTINCT a |n \+ 1|to_char|-\(|array_has_all|.*(AS mirrored|coalesce\(nullif|DISTINCT FROM))", VALUES)],
+    "statements that were simplified too much": [(r"cases-rewrites: SELECT (DISTINCT a |n \+ 1|to_char|-\(|array_has_all|.*(AS mirrored|coalesce\(nullif|DISTINCT FROM))", VALUES), (r"power\(.*, 0\)", "null")],
     "an alias with the name of a computed column": [
         (r'^7679caa .*(shop: .* AS "\w+"|cases-definitions: .* AS http_route).* GROUP BY', "rows"),
         (r'^6d4bc65 .* AS "person_id".* GROUP BY', "rows"),
@@ -37,6 +37,7 @@ PATTERNS: dict[str, list[tuple[str, str]]] = {
     ],
     "`log(x, x)`, `regexp_count`, `regexp_instr` and `replace`": [
         (r"calls: SELECT (log\((\w+), \2\)|regexp_count\()", "null"),
+        (r"expressions: .*regexp_count\(", "null"),
         (r"calls: SELECT (regexp_instr|replace)\(outcome_reason, ''", VALUES),
     ],
     "a time of day plus an interval": [(r" HTTP expressions: .*(TIME '|::time\b).* [-+] ", r"type|rows|error: .*Time64")],
@@ -52,6 +53,8 @@ PATTERNS: dict[str, list[tuple[str, str]]] = {
     "PostgreSQL's errors": [
         (r" PostgreSQL ", r"error: .*(out of range|Arithmetic overflow|division by zero|has a logarithm|no square root)"),
         (r" PostgreSQL expressions: ", r"error: .*(invalid input for (json|numeric)|Order by column out of bounds)"),
+        (r" PostgreSQL expressions: .*ORDER BY \(\d+\.\d+\)", "error: .*invalid digit"),
+        (" PostgreSQL cases-time-zones: ", "error: .*CAST from Interval"),
         (r" PostgreSQL calls: SELECT trim\(", "error: .*btrim does not accept"),
     ],
     "forms that PostgreSQL's protocol refuses": [

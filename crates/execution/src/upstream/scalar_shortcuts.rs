@@ -3,13 +3,9 @@
 //! If no row of a batch has anything to look for, `array_has_all` and `array_has_any` ignore NULL
 //! (apache/datafusion#24986). `date_trunc` rounds a constant before 1970 up (#25430).
 
-use std::sync::Arc;
-
 use arrow::compute::{is_null, nullif};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
-
-use crate::functions::map_values;
 
 /// Calls any function.
 pub(crate) fn invoke(function: &ScalarUDF, mut call: ScalarFunctionArgs) -> Result<ColumnarValue> {
@@ -31,10 +27,9 @@ pub(crate) fn invoke(function: &ScalarUDF, mut call: ScalarFunctionArgs) -> Resu
             Ok(result)
         }
         ("date_trunc", [_, ColumnarValue::Scalar(time)]) if !time.is_null() => {
-            map_values(&time.clone().into(), |row| {
-                (call.args[1], call.number_rows) = (Arc::clone(row).into(), 1);
-                function.invoke_with_args(call)?.into_array(1)
-            })
+            (call.args[1], call.number_rows) = (time.to_array()?.into(), 1);
+            let row = function.invoke_with_args(call)?.into_array(1)?;
+            Ok(ScalarValue::try_from_array(&row, 0)?.into())
         }
         _ => function.invoke_with_args(call),
     }

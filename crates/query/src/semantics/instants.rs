@@ -22,7 +22,6 @@ use watershed_schema::arrow::UTC;
 use super::zones::other_zone;
 use crate::plans::replace;
 use crate::runtime::check_cancelled;
-use crate::session::rewrite_expressions;
 
 /// The name of the target field of a cast to this type.
 const TIMESTAMPTZ: &str = "timestamptz";
@@ -49,28 +48,30 @@ impl TypePlanner for MarkInstants {
     }
 }
 
-/// Casts the instants of one node to UTC before they are cast to another zone.
-pub(crate) fn keep(node: LogicalPlan) -> Result<LogicalPlan> {
-    let sets_zone =
-        |expr: &Expr| matches!(expr, Expr::Cast(to) if other_zone(to.field.data_type()).is_some());
-    let mut has_zones = false;
+fn sets_zone(expr: &Expr) -> bool {
+    matches!(expr, Expr::Cast(to) if other_zone(to.field.data_type()).is_some())
+}
+
+/// Whether [`keep`] may change an expression of this node.
+pub(crate) fn has_zones(node: &LogicalPlan) -> Result<bool> {
+    let mut is_found = false;
     node.apply_expressions(|expr| {
-        has_zones |= expr.exists(|part| Ok(sets_zone(part)))?;
+        is_found |= expr.exists(|part| Ok(sets_zone(part)))?;
         Ok(TreeNodeRecursion::Continue)
     })?;
-    if !has_zones {
-        return Ok(node);
+    Ok(is_found)
+}
+
+/// Casts an instant in `node` to UTC before it is cast to another zone.
+pub(crate) fn keep(expr: &mut Expr, schema: &DFSchema, node: &LogicalPlan) -> Result<()> {
+    if sets_zone(expr)
+        && let Expr::Cast(Cast { expr: time, .. }) = expr
+        && let Ok(Timestamp(unit, None)) = time.get_type(schema)
+        && is_instant(time, node)?
+    {
+        replace(time, |time| cast(time, Timestamp(unit, Some(UTC.into()))));
     }
-    rewrite_expressions(node.clone(), &mut |expr, schema| {
-        if sets_zone(expr)
-            && let Expr::Cast(Cast { expr: time, .. }) = expr
-            && let Ok(Timestamp(unit, None)) = time.get_type(schema)
-            && is_instant(time, &node)?
-        {
-            replace(time, |time| cast(time, Timestamp(unit, Some(UTC.into()))));
-        }
-        Ok(())
-    })
+    Ok(())
 }
 
 /// A column of the result of a node.

@@ -79,6 +79,25 @@ pub(crate) fn keep_microseconds(expr: &mut Expr, schema: &DFSchema) -> bool {
     true
 }
 
+/// Keeps a difference with a time column in its unit. Returns whether the type has changed.
+pub(crate) fn subtract_microseconds(expr: &mut Expr, schema: &DFSchema) -> bool {
+    let Expr::BinaryExpr(BinaryExpr {
+        left,
+        op: Operator::Minus,
+        right,
+    }) = expr
+    else {
+        return false;
+    };
+    let (finer, zone) = match (left.get_type(schema), right.get_type(schema)) {
+        (Ok(Timestamp(Microsecond, _)), Ok(Timestamp(Nanosecond, zone))) => (right, zone),
+        (Ok(Timestamp(Nanosecond, zone)), Ok(Timestamp(Microsecond, _))) => (left, zone),
+        _ => return false,
+    };
+    replace(finer, |time| cast(time, Timestamp(Microsecond, zone)));
+    true
+}
+
 /// Arrow adds only the days of an interval to a date. Returns whether the type has changed.
 pub(crate) fn add_hours_to_dates(expr: &mut Expr, schema: &DFSchema) -> bool {
     let Expr::BinaryExpr(BinaryExpr {

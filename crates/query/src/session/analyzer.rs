@@ -57,6 +57,7 @@ impl AnalyzerRule for BeforeCoercion {
                 types_changed |= released::keep_doubles(expr, schema);
                 types_changed |= times::add_hours_to_dates(expr, schema);
                 types_changed |= times::keep_microseconds(expr, schema);
+                types_changed |= times::subtract_microseconds(expr, schema);
                 types_changed |= zones::share_zone(expr, schema);
                 coarser_times::correct(expr, schema);
                 types_changed |= lossy_casts::correct(expr, schema);
@@ -86,8 +87,13 @@ impl AnalyzerRule for AfterCoercion {
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
         let mut projections = equal_projections::Projections::default();
-        let plan = plan.transform_up_with_subqueries(|node| {
-            let node = rewrite_expressions(instants::keep(node)?, &mut |expr, schema| {
+        let plan = plan.transform_up_with_subqueries(|mut node| {
+            if instants::has_zones(&node)? {
+                node = rewrite_expressions(node.clone(), &mut |expr, schema| {
+                    instants::keep(expr, schema, &node)
+                })?;
+            }
+            let node = rewrite_expressions(node, &mut |expr, schema| {
                 times::avoid_nanoseconds(expr, schema);
                 zones::resolve_local_times(expr, schema);
                 times::compare_lengths(expr, schema);
