@@ -3,6 +3,8 @@
 //! DataFusion takes `5 = x AND x = 5` for a contradiction. The first form comes from the condition
 //! of a join, from `5 IN (SELECT x …)`, and from a column that is a constant.
 
+use std::sync::Arc;
+
 use datafusion::common::Result;
 use datafusion::common::tree_node::Transformed;
 use datafusion::logical_expr::{Expr, LogicalPlan, Operator};
@@ -27,10 +29,12 @@ impl OptimizerRule for ConstantsLast {
         mut plan: LogicalPlan,
         config: &dyn OptimizerConfig,
     ) -> Result<Transformed<LogicalPlan>> {
-        let mut terms = match &mut plan {
-            LogicalPlan::Filter(filter) => vec![&mut filter.predicate],
-            _ => Vec::new(),
-        };
+        // The rule joins adjacent filters in one step.
+        let (mut node, mut terms) = (&mut plan, Vec::new());
+        while let LogicalPlan::Filter(filter) = node {
+            terms.push(&mut filter.predicate);
+            node = Arc::make_mut(&mut filter.input);
+        }
         while let Some(term) = terms.pop() {
             let Expr::BinaryExpr(test) = term else {
                 continue;
