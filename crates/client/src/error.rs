@@ -134,6 +134,11 @@ fn is_cut(status: &tonic::Status) -> bool {
     std::error::Error::source(status).is_some()
 }
 
+/// An established connection broke. The failure to make one is `UNAVAILABLE`.
+pub(crate) fn was_closed(status: &tonic::Status) -> bool {
+    is_cut(status) && status.code() != Code::Unavailable
+}
+
 impl From<tonic::Status> for Error {
     fn from(status: tonic::Status) -> Self {
         Self::Status(Box::new(status))

@@ -12,6 +12,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use watershed_schema::proto;
 
+use crate::error::was_closed;
 use crate::{Client, Error, decode, params};
 
 impl Client {
@@ -95,9 +96,12 @@ impl Client {
             allow_stale,
             ..Default::default()
         };
-        Ok(QueryStream::new(
-            self.query_service().sql(request).await?.into_inner(),
-        ))
+        let started = match self.query_service().sql(request.clone()).await {
+            // A runtime that was blocked or frozen has not seen that the node closed the connection.
+            Err(status) if was_closed(&status) => self.query_service().sql(request).await,
+            first => first,
+        };
+        Ok(QueryStream::new(started?.into_inner()))
     }
 }
 

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use watershed_client::{Client, json};
+use watershed_tests::server::Server;
 
 use crate::client::node;
 
@@ -148,4 +149,16 @@ fn blocking_client_needs_no_runtime() {
             .typed::<Order>()
     });
     assert_eq!(orders.next().unwrap().unwrap().total, 7);
+}
+
+/// The runtime has one thread, so the client does not run while the node restarts.
+#[tokio::test]
+async fn query_replaces_a_connection_that_was_closed_unnoticed() {
+    let (server, dir) = node(&[]);
+    let client = server.client().await;
+    client.query("SELECT 1").await.unwrap();
+    let address = server.grpc.trim_start_matches("http://").to_owned();
+    server.kill();
+    let _server = Server::start(dir.path(), &["--grpc-addr", &address]);
+    assert_eq!(client.query_as::<u8>("SELECT 1", ()).await.unwrap(), [1]);
 }

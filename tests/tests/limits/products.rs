@@ -224,7 +224,8 @@ pub(crate) async fn send_beside_writes(times: usize) {
     .await;
 }
 
-#[tokio::test]
+// The test blocks its thread, while its client must answer the pings of the node.
+#[tokio::test(flavor = "multi_thread")]
 async fn products_are_stored_or_refused_and_delay_no_other_tenant() {
     send_beside_writes(2).await;
 }
