@@ -204,6 +204,8 @@ class Grammar:
             f"SELECT 'a' || u AS u, k, n FROM {source} t UNION {self.pick('', 'ALL')} SELECT u || 'b' || u, k, n FROM {other} t",
             f"SELECT concat(a.u, '/', b.u) AS u, {self.pick('a', 'b')}.k, {self.pick('a.n', 'b.n', 'coalesce(b.n, a.n)')} AS n"
             f" FROM {source} a {join} JOIN {other} b ON {match}",
+            f"SELECT u, {self.pick('a', 'b')}.k, a.n FROM {source} a {join} JOIN {other} b USING (u)",
+            f"SELECT * FROM (SELECT u, k FROM {source} t) {self.pick('a', 'z')} {join} JOIN (SELECT u, n FROM {other} t) b USING (u)",
             f"SELECT u, k, n FROM {source} a WHERE {no} EXISTS (SELECT 1 FROM {other} b WHERE {match})",
             f"SELECT u, k, n FROM {source} a WHERE k {no} IN (SELECT k FROM {other} b)",
             f"SELECT u, k, n FROM {source} a WHERE {no} EXISTS (SELECT 1 FROM {other} b WHERE a.k = upper(b.k) AND a.u < b.u)",

@@ -219,6 +219,10 @@ def check_our_dialect(_: Connection) -> None:
         ("(properties::jsonb)['page'] || (properties->'items')[1]", "p13"),
         ("'a' < ANY(string_to_array(id, ',')) AND 'e' = ALL(string_to_array(id, ','))", True),
         ("encode('a'::bytea, 'base64pad')", "YQ=="),
+        ("(timestamp - '2024-02-28')::bigint", 36 * 3600 * 10**6),
+        ("to_char(timestamp, '%Y-' || id)", "2024-e"),
+        ("(SELECT sum(http_status) OVER (ORDER BY id) FROM events a JOIN events b USING (id, http_status))", Decimal(200)),
+        ("(SELECT max(id || '!') FROM events FULL JOIN (VALUES ('z')) AS b (id) USING (id))", "z!"),
     ]:
         got = value(connection, f"SELECT {sql} FROM events")
         expect_equal((got, type(got)), (expected, type(expected)), sql)

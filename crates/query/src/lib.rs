@@ -32,6 +32,7 @@ mod search_text;
 mod semantics;
 mod session;
 mod sql;
+mod tree;
 mod upstream;
 mod usage;
 mod walk;

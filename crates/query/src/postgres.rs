@@ -13,7 +13,6 @@ mod parameters;
 mod relations;
 mod shortcuts;
 mod snapshot;
-mod tree;
 mod typing;
 mod unions;
 mod variables;

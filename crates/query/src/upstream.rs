@@ -33,6 +33,7 @@ pub(crate) mod similar_to;
 pub(crate) mod struct_fields;
 pub(crate) mod top_groups;
 pub(crate) mod unique_keys;
+pub(crate) mod using_columns;
 pub(crate) mod volatile;
 pub(crate) mod wildcards;
 pub(crate) mod window_limits;

@@ -7,10 +7,10 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 use super::catalog;
-use super::tree::{self, constant_text, take, template};
 use super::variables::Variables;
 use crate::QueryError;
 use crate::error::within;
+use crate::tree::{self, constant_text, take, template};
 
 /// The limit for what a translation adds, and the shares of it for a value and for a subquery.
 const ADDED_BYTES_MAX: usize = 8 << 20;

@@ -12,9 +12,9 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 use self::target::Target;
-use super::tree::{self, take};
 use super::typing::{self, Mark};
 use crate::QueryError;
+use crate::tree::{self, take};
 use crate::walk::{self, NodeMut};
 
 pub(super) fn insert(statement: &mut Statement) -> Result<(), QueryError> {

@@ -10,7 +10,7 @@ use datafusion::sql::sqlparser::ast::{
     SetExpr, Statement,
 };
 
-use super::tree;
+use crate::tree;
 use crate::walk::{self, NodeMut};
 
 /// `is_result` is false below `EXPLAIN`.

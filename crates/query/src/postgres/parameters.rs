@@ -5,9 +5,10 @@ use datafusion::logical_expr::Expr as Planned;
 use datafusion::sql::sqlparser::ast::{BinaryOperator, Expr, Statement};
 use watershed_pgtypes::Type;
 
-use super::{names, tree};
+use super::names;
 use crate::QueryError;
 use crate::error::within;
+use crate::tree;
 use crate::walk::{self, NodeMut};
 
 const BOUND_BYTES_MAX: usize = 8 << 20;

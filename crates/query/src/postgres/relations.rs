@@ -13,8 +13,9 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 use super::variables::Variables;
-use super::{catalog, expressions, names, tree};
+use super::{catalog, expressions, names};
 use crate::QueryError;
+use crate::tree;
 use crate::walk::{self, Node, NodeMut};
 
 /// Grafana's way to list the schemas of `search_path`.

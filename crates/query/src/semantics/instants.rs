@@ -62,12 +62,46 @@ pub(crate) fn has_zones(node: &LogicalPlan) -> Result<bool> {
     Ok(is_found)
 }
 
+/// The instants among the columns that subqueries take from the queries around them.
+#[derive(Default)]
+pub(crate) struct Outer(HashSet<Column>);
+
+impl Outer {
+    /// Adds those of `node`. Call it before [`keep`] for its subqueries.
+    pub(crate) fn enter(&mut self, node: &LogicalPlan) -> Result<()> {
+        let mut references = match node {
+            LogicalPlan::Join(join) => join.right.all_out_ref_exprs(),
+            _ => Vec::new(),
+        };
+        node.apply_subqueries(|query| {
+            references.extend(query.all_out_ref_exprs());
+            Ok(TreeNodeRecursion::Continue)
+        })?;
+        for reference in references {
+            if let Expr::OuterReferenceColumn(_, column) = reference
+                && input_with(&column, node).is_some()
+            {
+                match is_instant(&Expr::Column(column.clone()), node, self)? {
+                    true => self.0.insert(column),
+                    false => self.0.remove(&column),
+                };
+            }
+        }
+        Ok(())
+    }
+}
+
 /// Casts an instant in `node` to UTC before it is cast to another zone.
-pub(crate) fn keep(expr: &mut Expr, schema: &DFSchema, node: &LogicalPlan) -> Result<()> {
+pub(crate) fn keep(
+    expr: &mut Expr,
+    schema: &DFSchema,
+    node: &LogicalPlan,
+    outer: &Outer,
+) -> Result<()> {
     if sets_zone(expr)
         && let Expr::Cast(Cast { expr: time, .. }) = expr
         && let Ok(Timestamp(unit, None)) = time.get_type(schema)
-        && is_instant(time, node)?
+        && is_instant(time, node, outer)?
     {
         replace(time, |time| cast(time, Timestamp(unit, Some(UTC.into()))));
     }
@@ -78,13 +112,18 @@ pub(crate) fn keep(expr: &mut Expr, schema: &DFSchema, node: &LogicalPlan) -> Re
 type Output<'a> = (&'a LogicalPlan, usize);
 
 /// Whether any of the times from which an expression of `node` takes its value is an instant.
-fn is_instant<'a>(time: &'a Expr, node: &'a LogicalPlan) -> Result<bool> {
+fn is_instant<'a>(time: &'a Expr, node: &'a LogicalPlan, outer: &Outer) -> Result<bool> {
     let (mut open, mut seen) = (Vec::new(), HashSet::new());
-    let mut is_found = has_instant(vec![time], node, &mut open)?;
+    let mut is_found = has_instant(vec![time], node, outer, &mut open)?;
     while !is_found && let Some((node, index)) = open.pop() {
         check_cancelled()?;
         if seen.insert((std::ptr::from_ref(node), index)) {
-            is_found = has_instant(definitions((node, index), &mut open)?, node, &mut open)?;
+            is_found = has_instant(
+                definitions((node, index), &mut open)?,
+                node,
+                outer,
+                &mut open,
+            )?;
         }
     }
     Ok(is_found)
@@ -94,6 +133,7 @@ fn is_instant<'a>(time: &'a Expr, node: &'a LogicalPlan) -> Result<bool> {
 fn has_instant<'a>(
     mut times: Vec<&'a Expr>,
     node: &'a LogicalPlan,
+    outer: &Outer,
     open: &mut Vec<Output<'a>>,
 ) -> Result<bool> {
     let schema = merge_schema(&node.inputs());
@@ -104,6 +144,9 @@ fn has_instant<'a>(
             }
             match part {
                 Expr::Column(column) => open.extend(input_with(column, node)),
+                Expr::OuterReferenceColumn(_, column) if outer.0.contains(column) => {
+                    return Ok(TreeNodeRecursion::Stop);
+                }
                 Expr::ScalarSubquery(query) => open.push((&query.subquery, 0)),
                 // Their orders and partitions are no operands.
                 Expr::AggregateFunction(call) => {

@@ -8,14 +8,25 @@ use std::sync::Arc;
 use arrow::datatypes::DataType::{self, Timestamp};
 use arrow::datatypes::IntervalUnit::MonthDayNano;
 use arrow::datatypes::TimeUnit::{Microsecond, Nanosecond};
-use datafusion::common::{DFSchema, ScalarValue};
+use datafusion::common::{DFSchema, Result, ScalarValue};
 use datafusion::logical_expr::{
-    BinaryExpr, Expr, ExprSchemable as _, Operator, cast, lit, try_cast,
+    BinaryExpr, Expr, ExprSchemable as _, LogicalPlan, Operator, Projection, Union, cast, lit,
+    try_cast,
 };
 
 use crate::functions::Internal;
 use crate::functions::dates;
 use crate::plans::{compared, replace};
+
+/// The functions that return their arguments in one type.
+const CHOOSERS: [&str; 6] = [
+    "coalesce",
+    "greatest",
+    "least",
+    "make_array",
+    "nullif",
+    "nvl2",
+];
 
 fn is_microseconds(expr: &Expr, schema: &DFSchema) -> bool {
     matches!(expr.get_type(schema), Ok(Timestamp(Microsecond, _)))
@@ -79,22 +90,62 @@ pub(crate) fn keep_microseconds(expr: &mut Expr, schema: &DFSchema) -> bool {
     true
 }
 
-/// Keeps a difference with a time column in its unit. Returns whether the type has changed.
-pub(crate) fn subtract_microseconds(expr: &mut Expr, schema: &DFSchema) -> bool {
-    let Expr::BinaryExpr(BinaryExpr {
-        left,
-        op: Operator::Minus,
-        right,
-    }) = expr
-    else {
-        return false;
-    };
-    let (finer, zone) = match (left.get_type(schema), right.get_type(schema)) {
-        (Ok(Timestamp(Microsecond, _)), Ok(Timestamp(Nanosecond, zone))) => (right, zone),
-        (Ok(Timestamp(Nanosecond, zone)), Ok(Timestamp(Microsecond, _))) => (left, zone),
+/// Keeps the result of several times in the unit of a time column among them. Returns whether the
+/// type may have changed.
+pub(crate) fn share_microseconds(expr: &mut Expr, schema: &DFSchema) -> bool {
+    let times: Vec<&mut Expr> = match expr {
+        Expr::BinaryExpr(binary) if binary.op == Operator::Minus => {
+            vec![&mut binary.left, &mut binary.right]
+        }
+        Expr::Case(case) => {
+            let values = case.when_then_expr.iter_mut().map(|(_, then)| &mut **then);
+            values.chain(case.else_expr.as_deref_mut()).collect()
+        }
+        Expr::ScalarFunction(call) if CHOOSERS.contains(&call.name()) => {
+            call.args.iter_mut().collect()
+        }
         _ => return false,
     };
-    replace(finer, |time| cast(time, Timestamp(Microsecond, zone)));
+    let has_column = times.iter().any(|time| is_microseconds(time, schema));
+    let finer = times.into_iter().filter(|_| has_column);
+    finer.fold(false, |is_changed, time| coarsen(time, schema) | is_changed)
+}
+
+/// The same for the columns of a union.
+pub(crate) fn unite_microseconds(node: &mut LogicalPlan) -> Result<bool> {
+    let LogicalPlan::Union(union) = node else {
+        return Ok(false);
+    };
+    let has = |at: usize, unit| {
+        let mut fields = union.inputs.iter().map(|input| input.schema().field(at));
+        fields.any(|field| matches!(field.data_type(), Timestamp(own, _) if *own == unit))
+    };
+    let all = 0..union.schema.fields().len();
+    let mixed = Vec::from_iter(all.filter(|&at| has(at, Microsecond) && has(at, Nanosecond)));
+    if mixed.is_empty() {
+        return Ok(false);
+    }
+    for input in &mut union.inputs {
+        let mut columns = Vec::from_iter(input.schema().iter().map(Expr::from));
+        for &at in &mixed {
+            let (table, name) = columns[at].qualified_name();
+            if coarsen(&mut columns[at], input.schema()) {
+                replace(&mut columns[at], |time| time.alias_qualified(table, name));
+            }
+        }
+        let coarser = Projection::try_new(columns, Arc::clone(input))?;
+        *input = Arc::new(LogicalPlan::Projection(coarser));
+    }
+    *union = Union::try_new_with_loose_types(std::mem::take(&mut union.inputs))?;
+    Ok(true)
+}
+
+/// Casts a time in nanoseconds to microseconds. Returns whether it was one.
+fn coarsen(time: &mut Expr, schema: &DFSchema) -> bool {
+    let Ok(Timestamp(Nanosecond, zone)) = time.get_type(schema) else {
+        return false;
+    };
+    replace(time, |time| cast(time, Timestamp(Microsecond, zone)));
     true
 }
 

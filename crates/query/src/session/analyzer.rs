@@ -3,6 +3,7 @@
 //! They apply to statements, analytics, live queries and conditions alike, and never change the
 //! name of a result column.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use datafusion::common::config::ConfigOptions;
@@ -44,6 +45,7 @@ impl AnalyzerRule for BeforeCoercion {
         let mut types_changed = false;
         let plan = plan.transform_up_with_subqueries(|mut node| {
             correlated::correct_lateral(&mut node)?;
+            types_changed |= times::unite_microseconds(&mut node)?;
             let node = rewrite_expressions(node, &mut |expr, schema| {
                 expansion::check_sizes(expr, schema)?;
                 ignored_arguments::correct(expr)?;
@@ -57,7 +59,7 @@ impl AnalyzerRule for BeforeCoercion {
                 types_changed |= released::keep_doubles(expr, schema);
                 types_changed |= times::add_hours_to_dates(expr, schema);
                 types_changed |= times::keep_microseconds(expr, schema);
-                types_changed |= times::subtract_microseconds(expr, schema);
+                types_changed |= times::share_microseconds(expr, schema);
                 types_changed |= zones::share_zone(expr, schema);
                 coarser_times::correct(expr, schema);
                 types_changed |= lossy_casts::correct(expr, schema);
@@ -87,10 +89,15 @@ impl AnalyzerRule for AfterCoercion {
 
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
         let mut projections = equal_projections::Projections::default();
-        let plan = plan.transform_up_with_subqueries(|mut node| {
+        let outer = RefCell::new(instants::Outer::default());
+        let enter = |node| {
+            outer.borrow_mut().enter(&node)?;
+            Ok(Transformed::no(node))
+        };
+        let plan = plan.transform_down_up_with_subqueries(enter, |mut node| {
             if instants::has_zones(&node)? {
                 node = rewrite_expressions(node.clone(), &mut |expr, schema| {
-                    instants::keep(expr, schema, &node)
+                    instants::keep(expr, schema, &node, &outer.borrow())
                 })?;
             }
             let node = rewrite_expressions(node, &mut |expr, schema| {

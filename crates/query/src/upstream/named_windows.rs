@@ -8,6 +8,7 @@ use datafusion::sql::sqlparser::ast::{
 
 use crate::QueryError;
 use crate::error::within;
+use crate::tree::folded;
 use crate::walk::{self, Node, NodeMut, Tree};
 
 /// The most text that is copied in one statement.
@@ -57,10 +58,6 @@ fn inherit(
 ) -> Result<(), QueryError> {
     let Some(name) = window.window_name.take() else {
         return Ok(());
-    };
-    let folded = |name: &Ident| match name.quote_style {
-        Some(_) => name.value.clone(),
-        None => name.value.to_lowercase(),
     };
     let wanted = folded(&name);
     let found = named.iter().position(|other| folded(&other.0) == wanted);

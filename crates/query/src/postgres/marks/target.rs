@@ -5,7 +5,8 @@ use datafusion::sql::sqlparser::ast::{
 };
 use watershed_pgtypes::Type;
 
-use super::{Mark, call, marked, tree};
+use super::{Mark, call, marked};
+use crate::tree;
 
 /// The type of a cast.
 pub(super) struct Target {

@@ -4,7 +4,7 @@ use arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::common::{Result, ScalarValue, not_impl_err, plan_datafusion_err, plan_err};
 use datafusion::execution::FunctionRegistry as _;
-use datafusion::logical_expr::{Expr, ExprSchemable as _, Operator, binary_expr, cast, lit, when};
+use datafusion::logical_expr::{Expr, Operator, binary_expr, cast, lit, when};
 use watershed_pgtypes::{Function, Type};
 
 use super::comparisons::comparison;
@@ -77,10 +77,17 @@ fn is_of_our_dialect(name: &str, arguments: &[Typed]) -> bool {
         "to_timestamp" if arguments.len() == 1 => texts
             .flatten()
             .any(|time| time.trim().parse::<f64>().is_err()),
-        _ => {
-            name.starts_with("to_") && texts.skip(1).flatten().any(|pattern| pattern.contains('%'))
-        }
+        _ => name.starts_with("to_") && arguments.iter().skip(1).any(has_percent_sign),
     }
+}
+
+/// Whether a constant in a pattern has the `%` of our dialect.
+fn has_percent_sign(pattern: &Typed) -> bool {
+    let found = pattern.expr.exists(|part| {
+        let text = part.as_literal().and_then(|value| value.try_as_str()?);
+        Ok(text.is_some_and(|text| text.contains('%')))
+    });
+    found.unwrap_or(false)
 }
 
 impl Typing<'_> {
@@ -207,7 +214,7 @@ impl Typing<'_> {
 
     /// Lets DataFusion's functions of calendars use the session's zone.
     fn in_zone(self, mut call: Expr) -> Result<Expr> {
-        let result = call.get_type(self.schema);
+        let result = self.type_of(&call);
         let (Expr::ScalarFunction(inner), Ok(result)) = (&mut call, result) else {
             return Ok(call);
         };
@@ -221,7 +228,7 @@ impl Typing<'_> {
             Some(self.planner.zone.arrow_name().into()),
         );
         for time in &mut inner.args {
-            if Type::of(&time.get_type(self.schema)?) == Type::Timestamptz {
+            if Type::of(&self.type_of(time)?) == Type::Timestamptz {
                 *time = cast(std::mem::take(time), zoned.clone());
             }
         }

@@ -1,7 +1,10 @@
 //! The types of expressions, and the casts between them.
 
 use arrow::datatypes::DataType;
-use datafusion::common::{Result, ScalarValue, internal_datafusion_err, not_impl_err, plan_err};
+use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::{
+    Column, Result, ScalarValue, internal_datafusion_err, not_impl_err, plan_err,
+};
 use datafusion::functions::string::expr_fn::replace;
 use datafusion::logical_expr::expr::Placeholder;
 use datafusion::logical_expr::{ColumnarValue, Expr, ExprSchemable as _, cast, lit};
@@ -49,6 +52,31 @@ pub(super) fn null(kind: Type) -> Result<Expr> {
 }
 
 impl Typing<'_> {
+    /// A name in several tables is that of the first: DataFusion resolves it so later if it is a
+    /// column of `USING`, and otherwise refuses it.
+    pub(super) fn type_of(self, expr: &Expr) -> Result<DataType> {
+        expr.get_type(self.schema).or_else(|_ambiguous| {
+            let qualified = expr.clone().transform_up(|mut part| {
+                if let Expr::Column(column @ Column { relation: None, .. }) = &mut part
+                    && let [first, ..] =
+                        &self.schema.columns_with_unqualified_name(&column.name)[..]
+                {
+                    column.clone_from(first);
+                }
+                Ok(Transformed::yes(part))
+            });
+            qualified?.data.get_type(self.schema)
+        })
+    }
+
+    /// An interval as a number, as a difference of times is over HTTP.
+    fn microseconds(self, interval: Expr) -> Result<Typed> {
+        use Type::{Int4, Interval, Numeric, Text};
+        let seconds = self.part("extract", [(lit("epoch"), Text), (interval, Interval)])?;
+        let scaled = self.part("*", [(seconds, Numeric), (lit(1_000_000), Int4)])?;
+        Ok(Typed::new(scaled, Numeric))
+    }
+
     pub(in crate::postgres) fn typed(self, expr: Expr) -> Result<Typed> {
         let (expr, is_written) = match expr {
             Expr::Cast(own)
@@ -61,7 +89,7 @@ impl Typing<'_> {
             }
             other => (other, true),
         };
-        let arrow = expr.get_type(self.schema)?;
+        let arrow = self.type_of(&expr)?;
         Ok(match &expr {
             Expr::Literal(ScalarValue::Int64(Some(whole)), _)
                 if is_written && let Ok(small) = i32::try_from(*whole) =>
@@ -192,6 +220,7 @@ impl Typing<'_> {
             (Unknown | Array(Unknown), _, expr) => engine_cast(expr, to),
             (_, _, expr) if from == to || is_exact(from, to) => engine_cast(expr, to),
             // PostgreSQL has no such cast, and our dialect may.
+            (Type::Interval, _, expr) if to.is_number() => self.cast(self.microseconds(expr)?, to),
             (_, Numeric, expr) => {
                 self.cast(Typed::new(cast(expr, DataType::Float64), Float8), Numeric)
             }
@@ -244,7 +273,7 @@ impl Typing<'_> {
 
     /// The result of such a function, which must not look like one of our three special types.
     pub(super) fn of_plain(self, expr: Expr) -> Result<Expr> {
-        Ok(match expr.get_type(self.schema) {
+        Ok(match self.type_of(&expr) {
             Ok(DataType::LargeUtf8) => cast(expr, DataType::Utf8),
             Ok(DataType::LargeBinary | DataType::BinaryView) => cast(expr, DataType::Binary),
             _ => expr,
@@ -266,7 +295,7 @@ impl Typing<'_> {
 
     /// The same for an expression by itself. Constants and plain types stay as they are.
     pub(in crate::postgres) fn own_key(self, expr: Expr) -> Result<Expr> {
-        match Type::of(&expr.get_type(self.schema)?) {
+        match Type::of(&self.type_of(&expr)?) {
             kind if kind.has_key() => self.key(self.typed(expr)?, kind),
             _ => Ok(expr),
         }

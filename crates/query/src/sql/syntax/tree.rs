@@ -11,7 +11,7 @@ use super::json_case::keep_case_of_keys;
 use super::within;
 use crate::QueryError;
 use crate::plans::balanced;
-use crate::upstream::{distinct_from, named_windows, order_by_position};
+use crate::upstream::{distinct_from, named_windows, order_by_position, using_columns};
 use crate::walk::{self, NodeMut, Tree};
 
 /// Shorter chains keep the shape in which they were written.
@@ -37,7 +37,8 @@ pub(super) fn normalize(tree: &mut dyn Tree) -> Result<(), QueryError> {
         _ => Ok(()),
     })?;
     keep_case_of_keys(tree);
-    named_windows::expand(tree)
+    named_windows::expand(tree)?;
+    using_columns::resolve(tree)
 }
 
 #[derive(Default)]

@@ -77,6 +77,11 @@ async fn groupings_sorts_and_joins_run_on_all_nodes() {
             (GROUPS, "mode=Final", true),
             (SORTED, "SortExec", true),
             (
+                "SELECT actor_id, percentile_cont(http_status, 0.3) FROM events GROUP BY 1 ORDER BY 1",
+                "percentile_cont",
+                true,
+            ),
+            (
                 "SELECT id FROM events ORDER BY http_status DESC LIMIT 3 OFFSET 2",
                 "TopK",
                 true,

@@ -107,3 +107,23 @@ async fn short_ranges_searches_and_lookups_read_only_their_slices() {
         assert!(run(&table.engine(&[]), all).await.is_err());
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn range_around_a_shared_file_has_no_other_tenant_and_no_deleted_rows() {
+    let table = Table::of_traces(500).await;
+    let count = async || {
+        let engine = table.engine(&[Optimization::CachedStates]);
+        let sql = "SELECT count(*) FROM events WHERE timestamp >= to_timestamp_micros(0)";
+        let rows = run(&engine, sql).await.unwrap();
+        assert_eq!(engine.queries_using(Optimization::TimeBuckets), 1);
+        rows
+    };
+    assert_eq!(count().await, ["500"]);
+    let ann = DeleteFilter::Tenant {
+        ns: "default".to_owned(),
+        rows: Some("ann".to_owned()).into(),
+    };
+    let limits = CompactionLimits::default();
+    table.0.lake.delete(&ann, &limits, Epoch(1)).await.unwrap();
+    assert_eq!(count().await, ["333"]);
+}

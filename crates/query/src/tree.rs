@@ -10,12 +10,12 @@ use datafusion::sql::sqlparser::parser::{Parser, ParserError};
 use crate::walk::{self, NodeMut, Tree};
 
 /// An expression of ours, with each `$n` replaced by an argument. It uses each at most once.
-pub(super) fn template(sql: &str, arguments: impl IntoIterator<Item = Expr>) -> Expr {
+pub(crate) fn template(sql: &str, arguments: impl IntoIterator<Item = Expr>) -> Expr {
     filled(sql, |parser| parser.parse_expr(), arguments)
 }
 
 /// Like [`template`], for a query.
-pub(super) fn query(sql: &str, arguments: impl IntoIterator<Item = Expr>) -> Box<Query> {
+pub(crate) fn query(sql: &str, arguments: impl IntoIterator<Item = Expr>) -> Box<Query> {
     Box::new(filled(sql, |parser| Ok(*parser.parse_query()?), arguments))
 }
 
@@ -39,7 +39,7 @@ fn filled<T: Tree>(
 }
 
 /// 0 for `$1`, and so on.
-pub(super) fn placeholder(expr: &Expr) -> Option<usize> {
+pub(crate) fn placeholder(expr: &Expr) -> Option<usize> {
     let Expr::Value(literal) = expr else {
         return None;
     };
@@ -50,32 +50,32 @@ pub(super) fn placeholder(expr: &Expr) -> Option<usize> {
     number.checked_sub(1)
 }
 
-pub(super) fn null() -> Expr {
+pub(crate) fn null() -> Expr {
     Expr::value(Value::Null)
 }
 
-pub(super) fn is_null(expr: &Expr) -> bool {
+pub(crate) fn is_null(expr: &Expr) -> bool {
     matches!(expr, Expr::Value(literal) if literal.value == Value::Null)
 }
 
-pub(super) fn take(expr: &mut Expr) -> Expr {
+pub(crate) fn take(expr: &mut Expr) -> Expr {
     std::mem::replace(expr, null())
 }
 
-pub(super) fn text(value: impl Into<String>) -> Expr {
+pub(crate) fn text(value: impl Into<String>) -> Expr {
     Expr::value(Value::SingleQuotedString(value.into()))
 }
 
-pub(super) fn number(value: i64) -> Expr {
+pub(crate) fn number(value: i64) -> Expr {
     Expr::value(Value::Number(value.to_string(), false))
 }
 
-pub(super) fn boolean(value: bool) -> Expr {
+pub(crate) fn boolean(value: bool) -> Expr {
     Expr::value(Value::Boolean(value))
 }
 
 /// A cast to a type by its name in `watershed-pgtypes`.
-pub(super) fn cast(value: Expr, name: &str) -> Expr {
+pub(crate) fn cast(value: Expr, name: &str) -> Expr {
     Expr::Cast {
         kind: CastKind::Cast,
         expr: Box::new(value),
@@ -85,7 +85,7 @@ pub(super) fn cast(value: Expr, name: &str) -> Expr {
     }
 }
 
-pub(super) fn call(name: &str, arguments: impl IntoIterator<Item = Expr>) -> Expr {
+pub(crate) fn call(name: &str, arguments: impl IntoIterator<Item = Expr>) -> Expr {
     let args = arguments
         .into_iter()
         .map(|one| FunctionArg::Unnamed(FunctionArgExpr::Expr(one)));
@@ -106,7 +106,7 @@ pub(super) fn call(name: &str, arguments: impl IntoIterator<Item = Expr>) -> Exp
 }
 
 /// The arguments of a call that has nothing else.
-pub(super) fn take_arguments(call: &mut Function) -> Option<Vec<Expr>> {
+pub(crate) fn take_arguments(call: &mut Function) -> Option<Vec<Expr>> {
     let FunctionArguments::List(list) = &mut call.args else {
         return None;
     };
@@ -120,7 +120,7 @@ pub(super) fn take_arguments(call: &mut Function) -> Option<Vec<Expr>> {
 }
 
 /// The value of an expression that consists of constant texts.
-pub(super) fn constant_text(expr: &Expr) -> Option<String> {
+pub(crate) fn constant_text(expr: &Expr) -> Option<String> {
     match expr {
         Expr::Value(literal) => match &literal.value {
             Value::SingleQuotedString(text) | Value::EscapedStringLiteral(text) => {
@@ -145,7 +145,7 @@ pub(super) fn constant_text(expr: &Expr) -> Option<String> {
 }
 
 /// The value of `true`, `false` or a parameter of that type.
-pub(super) fn constant_boolean(expr: &Expr) -> Option<bool> {
+pub(crate) fn constant_boolean(expr: &Expr) -> Option<bool> {
     match expr {
         Expr::Value(literal) if let Value::Boolean(value) = literal.value => Some(value),
         Expr::Cast { expr, .. } => constant_boolean(expr),
@@ -154,7 +154,7 @@ pub(super) fn constant_boolean(expr: &Expr) -> Option<bool> {
 }
 
 /// The name as PostgreSQL stores it.
-pub(super) fn folded(name: &Ident) -> String {
+pub(crate) fn folded(name: &Ident) -> String {
     match name.quote_style {
         Some(_) => name.value.clone(),
         None => name.value.to_ascii_lowercase(),
@@ -162,13 +162,13 @@ pub(super) fn folded(name: &Ident) -> String {
 }
 
 /// The parts of a qualified name.
-pub(super) fn parts(name: &ObjectName) -> Vec<String> {
+pub(crate) fn parts(name: &ObjectName) -> Vec<String> {
     let parts = name.0.iter().filter_map(|part| part.as_ident());
     parts.map(folded).collect()
 }
 
 /// The arguments that are plain expressions.
-pub(super) fn arguments(list: &mut [FunctionArg]) -> Vec<&mut Expr> {
+pub(crate) fn arguments(list: &mut [FunctionArg]) -> Vec<&mut Expr> {
     let plain = list.iter_mut().filter_map(|argument| match argument {
         FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Some(expr),
         _ => None,
