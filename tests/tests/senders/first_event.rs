@@ -51,6 +51,14 @@ async fn variables_of_the_readme_work_with_stock_sdks() {
     );
 }
 
+/// Activates an environment with only the packages that `pip install grpcio-tools` installs.
+const EMPTY_ENVIRONMENT: &str = r#"
+packages() { python -c 'import site; print(site.getsitepackages()[0])'; }
+from=$(packages); python -m venv --without-pip empty; . empty/bin/activate; to=$(packages)
+mkdir "$to/google"
+for name in grpc grpc_tools google/protobuf google/_upb setuptools typing_extensions.py; do ln -s "$from/$name" "$to/$name"; done
+if python -c 'import opentelemetry' 2>/dev/null; then exit 1; fi"#;
+
 struct Ended(Child);
 
 impl Drop for Ended {
@@ -86,7 +94,9 @@ fn generated_python_client_gets_whole_events_beyond_a_large_one_and_a_restart() 
     let generate = documented("docs/streams.md", "grpc_tools.protoc");
     let follow =
         documented("docs/streams.md", "subscribe.py 127").replace("127.0.0.1:4317", &address);
-    let mut python = shell(&format!("{generate}\nexec env {follow}"));
+    let mut python = shell(&format!(
+        "{EMPTY_ENVIRONMENT}\n{generate}\nexec env {follow}"
+    ));
     let mut python = Ended(
         python
             .current_dir(&work)
