@@ -34,7 +34,7 @@ pub fn of(tenant: &TenantId, rows: &RecordBatch) -> Result<Vec<Bytes>, QueryErro
         .events)
 }
 
-/// Columns of a result that events have and `wanted` wants.
+/// Columns of a result that events have and `wanted` wants, without the empty ones.
 pub(crate) fn columns(
     rows: &RecordBatch,
     wanted: impl Fn(Column) -> bool,
@@ -43,7 +43,9 @@ pub(crate) fn columns(
     let named = schema.fields().iter().zip(rows.columns());
     let known = named
         .filter_map(|(field, values)| Some((Column::from_name(field.name())?, Arc::clone(values))));
-    known.filter(|(column, _)| wanted(*column)).collect()
+    known
+        .filter(|(column, values)| wanted(*column) && values.null_count() < values.len())
+        .collect()
 }
 
 /// Adds one row.

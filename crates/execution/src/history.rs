@@ -1,9 +1,9 @@
 //! Reads a shard from the lake in sequence order, for streams that are behind the hot tier.
 //!
 //! Files are sorted by other keys. So a pass reads the files that may hold the lowest remaining
-//! numbers, chosen by the bounds in the manifests, and keeps as many events as fit compressed into
-//! the stream's buffer. They are delivered in pages, and only then are the files read again: once
-//! or twice for a compacted file of a million rows.
+//! numbers, chosen by their positions in the manifests, and keeps as many events as fit compressed into
+//! the stream's buffer. They are delivered in pages. Each pass aims at the positions that will fit,
+//! so it decodes only some row groups of a long file.
 //!
 //! A snapshot is held for half a minute; if its files are gone, the rest is read from a newer one.
 //! Neither it nor the buffer sees a later deletion, so a stream starts a new [`History`] after one.
@@ -12,6 +12,7 @@ mod files;
 mod gather;
 mod kept;
 mod page;
+mod passes;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,6 +37,13 @@ pub use page::HistoryStep;
 /// The time for which a snapshot is held; deletions and compactions are seen afterwards.
 const HELD_MAX: Duration = Duration::from_secs(30);
 
+/// A stream with at most so many positions or bytes of files left waits for no longer one.
+const SHORT_POSITIONS: u64 = 100_000;
+const SHORT_BYTES: u64 = 16 << 20;
+
+/// The positions of the first pass.
+const FIRST_SPAN: u64 = 32_768;
+
 /// Events of one tenant in one shard, in order.
 #[derive(Debug)]
 pub struct History {
@@ -46,6 +54,8 @@ pub struct History {
     wanted: ShardRows,
     /// For each of these columns, one of the values.
     any_of: Vec<(Column, Vec<String>)>,
+    /// The most positions of the next pass.
+    span: u64,
     held: Option<Arc<Held>>,
     kept: Option<Kept>,
     page: Option<Page>,
@@ -76,6 +86,7 @@ impl History {
                 allowances,
                 wanted,
                 any_of,
+                span: FIRST_SPAN,
                 held: None,
                 kept: None,
                 page: None,
@@ -95,16 +106,14 @@ impl History {
         Box::pin(async move {
             let (pinned, files) = view(&lake, &*hot, &wanted).await?;
             wanted.to = within(&pinned, &wanted);
-            let mut lowest = None;
-            for file in files {
-                if file.of_shard.from >= wanted.to {
-                    break;
-                }
-                let reader = Reader {
-                    pinned: &pinned.tables[file.table],
-                    any_of: &[],
-                };
-                let mut rows = reader.numbers(&file.of_shard, &wanted)?;
+            let (files, mut lowest) = (Vec::from_iter(&files), None);
+            let reader = Reader {
+                pinned: &pinned,
+                any_of: &[],
+            };
+            let mut left = &files[..];
+            while let wave @ [_, ..] = passes::wave(&mut left, wanted.to) {
+                let mut rows = reader.numbers(wave, &wanted)?;
                 while let Some(batch) = rows.next().await {
                     if let Some(seq) =
                         files::lowest(&batch.map_err(|error| QueryError::of(error, 0))?, &wanted)?
@@ -174,26 +183,35 @@ impl History {
 
     async fn gathered(&mut self) -> Result<Kept, QueryError> {
         let held = self.held().await?;
+        let ShardRows { from, to, .. } = self.wanted;
+        let files = Vec::from_iter(held.files.iter().filter(|file| file.of_shard.to > from));
+        let is_short =
+            to.0 - from.0 <= SHORT_POSITIONS || passes::bytes(files.iter()) <= SHORT_BYTES;
+        let _turn = self.allowances.turn(is_short).await;
         let allowance = self.allowances.take();
-        let _turn = self.allowances.turn().await;
-        let mut found = Gather::new(&self.wanted, allowance.kept_bytes());
-        for FileOfView { table, of_shard } in held
-            .files
-            .iter()
-            .filter(|file| file.of_shard.to > self.wanted.from)
+        let first = files
+            .first()
+            .map_or(to, |file| file.of_shard.from.max(from));
+        let to = to.min(Seq(first.0.saturating_add(self.span)));
+        let pass = ShardRows {
+            to: passes::end(&files, from).map_or(to, |end| end.min(to)),
+            ..self.wanted.clone()
+        };
+        let (mut found, mut left) = (Gather::new(&pass, allowance.kept_bytes()), &files[..]);
+        let reader = Reader {
+            pinned: &held.pinned,
+            any_of: &self.any_of,
+        };
+        while let Some(next) = left.first()
+            && !found.ends_before(next.of_shard.from)?
         {
-            if found.ends_before(of_shard.from)? {
-                break;
-            }
-            let reader = Reader {
-                pinned: &held.pinned.tables[*table],
-                any_of: &self.any_of,
-            };
-            let mut rows = reader.events(of_shard, found.wanted())?;
+            let wave = passes::wave(&mut left, found.wanted().to);
+            let mut rows = reader.events(wave, found.wanted())?;
             while let Some(batch) = rows.next().await {
                 found.add(&batch.map_err(|error| QueryError::of(error, 0))?)?;
             }
         }
+        self.span = found.next_span();
         Ok(found.kept(allowance))
     }
 

@@ -3,16 +3,17 @@
 mod avro;
 mod decode;
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use iceberg::spec::{
     DataContentType, DataFile, DataFileFormat, ManifestEntry, PartitionSpec, Struct,
 };
-use watershed_schema::Column;
+use watershed_schema::{Column, Seq, ShardId};
 
 use crate::FileStatistics;
 use crate::format::paths::folder;
-use crate::statistics::needs_repair;
+use crate::statistics::{has_several_shards, needs_repair, positions};
 
 /// A Parquet file of the snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -48,6 +49,7 @@ pub(crate) struct Entry {
     pub(crate) is_parquet: bool,
     pub(crate) content: DataContentType,
     pub(crate) needs_repair: bool,
+    pub(crate) positions: Box<[(ShardId, Range<Seq>)]>,
 }
 
 impl Entry {
@@ -67,21 +69,23 @@ impl Entry {
             is_parquet: file.file_format() == DataFileFormat::Parquet,
             content: file.content_type(),
             needs_repair: is_repairable(file),
+            positions: positions::of(file),
         }
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
         let texts = self.file.path.len() + self.partition.len();
-        let values = size_of_val(self.partition_values.fields());
+        let values = size_of_val(self.partition_values.fields()) + size_of_val(&*self.positions);
         size_of::<Self>() + texts + values + self.file.statistics.memory_bytes()
     }
 }
 
-/// Whether the entry has unreliable bounds that the file's footer can replace.
+/// Whether the entry has unreliable bounds or lacks positions, which the file can supply.
 pub(crate) fn is_repairable(file: &DataFile) -> bool {
+    let is_shared = has_several_shards(file.lower_bounds(), file.upper_bounds());
     file.content_type() == DataContentType::Data
         && file.file_format() == DataFileFormat::Parquet
-        && needs_repair(file)
+        && (needs_repair(file) || is_shared && positions::of(file).is_empty())
 }
 
 /// Whether the entry of a removed file still has values of that file.

@@ -11,6 +11,7 @@
 
 pub(crate) mod field_names;
 pub(crate) mod footer;
+pub(crate) mod positions;
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::Bound;
@@ -61,6 +62,11 @@ enum Nulls {
 /// Whether the string and binary bounds of a manifest entry may miss values of the file.
 pub(crate) fn needs_repair(file: &DataFile) -> bool {
     file.sort_order_id().is_none() && file.split_offsets().is_none_or(|groups| groups.len() != 1)
+}
+
+/// Whether these bounds are those of a file with several shards, which needs [`positions`].
+pub(crate) fn has_several_shards(lower: &HashMap<i32, Datum>, upper: &HashMap<i32, Datum>) -> bool {
+    number(lower, Column::Shard) != number(upper, Column::Shard)
 }
 
 impl FileStatistics {

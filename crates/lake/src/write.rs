@@ -258,7 +258,7 @@ async fn put(
     let key = PartitionKey::new(spec.as_ref().clone(), Arc::clone(schema), values.clone());
     let folders = Folders(table.metadata().location().to_owned());
     let path = folders.generate_location(Some(&key), &names.generate_file_name());
-    let (content, footer, nans) = file.close()?;
+    let (content, footer, nans, positions) = file.close()?;
     let content = Bytes::from(content);
     let bytes = content.len() as u64;
     let mut out = table.file_io().new_output(&path)?.writer().await?;
@@ -281,6 +281,7 @@ async fn put(
         bytes,
         footer,
         nans,
+        positions,
     }
     .into_data_file(table.metadata(), spec, values)
 }

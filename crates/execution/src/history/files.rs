@@ -1,4 +1,4 @@
-//! Rows of one file of the lake that are wanted of a shard.
+//! Rows of the files of the lake that are wanted of a shard.
 
 use arrow::array::{AsArray as _, BooleanArray, RecordBatch};
 use arrow::compute::filter_record_batch;
@@ -10,7 +10,7 @@ use datafusion::physical_plan::empty::EmptyExec;
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use datafusion::prelude::{SessionConfig, col, lit};
 use std::sync::Arc;
-use watershed_lake::{FileOfShard, Pinned, ShardRows};
+use watershed_lake::{FileOfShard, FileOfView, ShardRows, View};
 use watershed_schema::arrow::{UTC, schema_of};
 use watershed_schema::{Column, Seq};
 
@@ -21,45 +21,54 @@ use crate::{Progress, QueryError};
 /// Compressed bytes of a file that become columns at a time: some ten times as much is decoded.
 const SLICE_BYTES: u64 = 1 << 20;
 
-/// Reads files of a snapshot.
+type Rows = futures::stream::SelectAll<SendableRecordBatchStream>;
+
+/// Reads the files of a view.
 pub(super) struct Reader<'a> {
-    pub(super) pinned: &'a Pinned,
+    pub(super) pinned: &'a View,
     pub(super) any_of: &'a [(Column, Vec<String>)],
 }
 
 impl Reader<'_> {
-    /// Whole events.
+    /// Whole events, from all files at once.
     pub(super) fn events(
         &self,
-        file: &FileOfShard,
+        files: &[&FileOfView],
         wanted: &ShardRows,
-    ) -> Result<SendableRecordBatchStream, QueryError> {
-        self.rows(file, wanted, &schema_of(Column::ALL))
+    ) -> Result<Rows, QueryError> {
+        let schema = schema_of(Column::ALL);
+        files
+            .iter()
+            .map(|file| self.rows(file, wanted, &schema))
+            .collect()
     }
 
     /// The columns that [`lowest`] needs.
     pub(super) fn numbers(
         &self,
-        file: &FileOfShard,
+        files: &[&FileOfView],
         wanted: &ShardRows,
-    ) -> Result<SendableRecordBatchStream, QueryError> {
-        self.rows(
-            file,
-            wanted,
-            &schema_of(&[Column::Shard, Column::Sequence, Column::Timestamp]),
-        )
+    ) -> Result<Rows, QueryError> {
+        let schema = schema_of(&[Column::Shard, Column::Sequence, Column::Timestamp]);
+        files
+            .iter()
+            .map(|file| self.rows(file, wanted, &schema))
+            .collect()
     }
 
     fn rows(
         &self,
-        file: &FileOfShard,
+        FileOfView {
+            table,
+            of_shard: file,
+        }: &FileOfView,
         wanted: &ShardRows,
         schema: &SchemaRef,
     ) -> Result<SendableRecordBatchStream, QueryError> {
         let (tenant, predicates, progress) =
             (&wanted.tenant, Predicates::default(), Progress::default());
         let scan = lake::Scan {
-            pinned: self.pinned,
+            pinned: &self.pinned.tables[*table],
             tenant,
             predicates: &predicates,
             schema,

@@ -9,8 +9,8 @@ use super::kept::{Kept, Sealed};
 use crate::limits::allowance::Allowance;
 use crate::{QueryError, encode};
 
-/// Bytes that are encoded together. Events take a third of what they take as columns, most of which are empty.
-const SLICE_BYTES: usize = 1 << 20;
+/// Bytes that are compressed together. Their events are neighbours, so a page opens few others.
+const SLICE_BYTES: usize = 96 << 10;
 
 /// The events collected so far.
 #[derive(Debug)]
@@ -44,16 +44,21 @@ impl Gather {
 
     pub(super) fn add(&mut self, rows: &RecordBatch) -> Result<(), QueryError> {
         let rows = files::exactly(rows, &self.wanted)?;
-        let seqs: Vec<_> = files::numbers(&rows)?.collect();
+        let mut order = Vec::from_iter(files::numbers(&rows)?.zip(0..));
+        order.sort_unstable();
+        let (seqs, order): (Vec<_>, Vec<usize>) = order.into_iter().unzip();
         // The position is not part of an event: rows of the hot tier have no such columns.
         let columns = encode::columns(&rows, |column| {
             !matches!(column, Column::Shard | Column::Sequence)
         });
         let mut at = 0;
         while at < seqs.len() {
-            let (from, mut batch) = (at, BatchBuilder::new(self.wanted.tenant.clone(), 1024));
+            let (from, mut batch) = (
+                at,
+                BatchBuilder::new(self.wanted.tenant.clone(), SLICE_BYTES + 4_096),
+            );
             while at < seqs.len() && batch.bytes() < SLICE_BYTES {
-                encode::add(&mut batch, &columns, at);
+                encode::add(&mut batch, &columns, order[at]);
                 at += 1;
             }
             let events = batch
@@ -98,6 +103,13 @@ impl Gather {
         }
         self.slices = below;
         Ok(())
+    }
+
+    /// The positions that a next pass can probably cover without overflowing.
+    pub(super) fn next_span(&self) -> u64 {
+        let (span, bytes_max) = (self.wanted.to.0 - self.wanted.from.0, self.bytes_max as u64);
+        let bytes = (self.bytes() as u64).max(bytes_max / 16).max(1);
+        (span.saturating_mul(bytes_max / 8 * 7) / bytes).max(1)
     }
 
     /// The collected events.

@@ -12,14 +12,15 @@ const SMALL_BYTES: usize = 1 << 20;
 const PAGE_PART: usize = 4;
 /// The number of large allowances of a node, including those of slow clients.
 const LARGE_MAX: usize = 4;
-/// The number of buffers that are filled at once; each takes up to twice its size meanwhile.
+/// The number of buffers that are filled at once for long reads, and again for short ones.
+/// Each takes up to twice its size meanwhile.
 const TURNS: usize = 2;
 
 /// The allowances of all streams. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Allowances {
     large: Arc<Semaphore>,
-    turns: Arc<Semaphore>,
+    turns: Arc<[Semaphore; 2]>,
 }
 
 /// The allowance of one stream.
@@ -33,7 +34,7 @@ impl Default for Allowances {
     fn default() -> Self {
         Self {
             large: Arc::new(Semaphore::new(LARGE_MAX)),
-            turns: Arc::new(Semaphore::new(TURNS)),
+            turns: Arc::new([TURNS; 2].map(Semaphore::new)),
         }
     }
 }
@@ -53,8 +54,8 @@ impl Allowances {
     }
 
     /// Waits for a turn to read.
-    pub(crate) async fn turn(&self) -> SemaphorePermit<'_> {
-        self.turns
+    pub(crate) async fn turn(&self, is_short: bool) -> SemaphorePermit<'_> {
+        self.turns[usize::from(is_short)]
             .acquire()
             .await
             .expect("invariant: it is never closed")
@@ -76,6 +77,14 @@ impl Allowance {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn short_read_waits_for_no_long_one() {
+        let allowances = Allowances::default();
+        let turn = |is_short| futures::FutureExt::now_or_never(allowances.turn(is_short));
+        let long = Vec::from_iter(std::iter::from_fn(|| turn(false)));
+        assert_eq!((long.len(), turn(true).is_some()), (TURNS, true));
+    }
 
     #[test]
     fn large_pages_are_few_and_come_back() {

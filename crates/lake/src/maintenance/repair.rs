@@ -1,5 +1,6 @@
 //! Replaces unreliable column bounds in manifests ([`crate::statistics`]) with those of the files'
-//! footers, so that other engines find every row and our own pruning works again.
+//! footers, so that other engines find every row and our own pruning works again. It also adds the
+//! [`positions`] that an earlier release or another engine has left out.
 //!
 //! The new snapshot has the same files, sequence numbers and watermark as its parent. Any node may
 //! therefore commit it, without an epoch; a concurrent commit only causes another attempt.
@@ -17,16 +18,20 @@ use super::compact::replace::{Next, new_snapshot_id};
 use super::compact::summary::Changes;
 use super::marks::{ENTRIES_WORTH_A_MARK, Mark};
 use crate::manifest_entry::is_repairable;
+use crate::read::columns::each_batch;
 use crate::read::manifests::spec_of;
+use crate::statistics::positions::{self, Positions};
 use crate::storage::backoff;
 use crate::table::fit;
 use crate::write::data_file::ParquetFile;
 use crate::{EventTable, Lake, LakeError, Pinned};
 
 const JOB: &str = "bounds";
+/// The marks of releases up to 0.1.3 have no rule, and cover only the bounds.
+const RULE: &str = "positions";
 /// A commit takes no further manifest once it has this many files.
 const FILES_PER_COMMIT: usize = 256;
-const CONCURRENT_READS: usize = 8;
+const CONCURRENT_READS: usize = 32;
 
 /// Corrected entries by path. They outlive a failed attempt, so that the next one is quick.
 type Corrections = BTreeMap<String, DataFile>;
@@ -78,7 +83,7 @@ impl EventTable {
     async fn repair_batch(&self, corrections: &mut Corrections) -> Result<usize, LakeError> {
         let pinned = self.pin().await?;
         let (mut affected, mut unchanged, mut files) = (Vec::new(), Vec::new(), 0);
-        let clean = Mark::read(&pinned.table, JOB, "")
+        let clean = Mark::read(&pinned.table, JOB, RULE)
             .first()
             .map(|mark| mark.sequence);
         let mut entries_read = 0;
@@ -103,6 +108,7 @@ impl EventTable {
         if files == 0 {
             if entries_read > ENTRIES_WORTH_A_MARK {
                 let mark = Mark {
+                    rule: RULE.to_owned(),
                     sequence: pinned.sequence(),
                     ..Mark::default()
                 };
@@ -170,12 +176,19 @@ async fn corrected(
 ) -> Result<DataFile, LakeError> {
     let (path, bytes) = (file.file_path().to_owned(), file.file_size_in_bytes());
     let (_, footer) = pinned.open_uncached(&path, bytes).await?;
+    let mut positions = Positions::default();
+    let (table, files, columns) = (&pinned.table, &pinned.files, &positions::COLUMNS);
+    each_batch(table, files, (&path, bytes), columns, |rows| {
+        positions.add_rows(rows)
+    })
+    .await?;
     let nans = file.nan_value_counts().clone();
     ParquetFile {
         path,
         bytes,
         footer,
         nans,
+        positions,
     }
     .into_data_file(pinned.table.metadata(), spec, file.partition().clone())
 }

@@ -1,13 +1,17 @@
 //! The files of one shard by sequence number, for reading its history in order.
 
+use std::iter::successors;
+use std::ops::Range;
+
+use iceberg::spec::DataContentType;
 use watershed_schema::{Column, Seq, ShardId, TenantId};
 use watershed_supervision::boxed;
 
 use super::columns::{each_batch, numbers_of};
-use super::contents::info;
+use super::time_travel::watermark;
 use super::{FileFilter, FileToRead, Pinned};
 use crate::manifest_entry::Entry;
-use crate::{FileInfo, Lake, LakeError};
+use crate::{Lake, LakeError};
 
 /// Which rows: a tenant's of one shard, `[from, to)`, not before a time.
 #[derive(Clone, Debug)]
@@ -29,9 +33,9 @@ pub struct ShardRows {
 pub struct FileOfShard {
     /// The file.
     pub file: FileToRead,
-    /// None of its rows has a lower number.
+    /// None of its rows of the shard has a lower number.
     pub from: Seq,
-    /// All of its rows have a lower number.
+    /// All of them have a lower number.
     pub to: Seq,
 }
 
@@ -43,14 +47,48 @@ impl Pinned {
     /// When manifests cannot be read.
     #[boxed]
     pub async fn files_of_shard(&self, wanted: &ShardRows) -> Result<Vec<FileOfShard>, LakeError> {
-        let matching = |entry: &Entry| {
-            wanted
-                .may_be_in(&info(entry))
-                .then(|| of_shard(entry.file.clone()))
+        self.files_after(None, wanted).await
+    }
+
+    /// The same among the files that were added after the snapshot with this sequence number.
+    pub(super) async fn files_after(
+        &self,
+        sequence: Option<i64>,
+        wanted: &ShardRows,
+    ) -> Result<Vec<FileOfShard>, LakeError> {
+        let filter = FileFilter {
+            from_us: wanted.from_us,
+            tenant: Some(wanted.tenant.as_str().to_owned()),
+            ..FileFilter::default()
         };
-        let mut files = self.select(&FileFilter::default(), matching).await?;
+        let matching = |entry: &Entry| {
+            let Range { start, end } = range_of(entry, wanted.shard)?;
+            (start < wanted.to && wanted.from < end).then(|| FileOfShard {
+                file: entry.file.clone(),
+                from: start,
+                to: end,
+            })
+        };
+        let mut files = self.select_after(sequence, &filter, matching).await?;
         files.sort_by(|a, b| (a.from, &a.file.path).cmp(&(b.from, &b.file.path)));
         Ok(files)
+    }
+
+    /// The sequence number of the last snapshot of the shared table that has none of these rows, unless
+    /// it has expired. In a tenant's own table, a replayed dead letter may be above the watermark.
+    pub(super) fn last_without(&self, wanted: &ShardRows) -> Option<i64> {
+        let by_id = |id: Option<i64>| self.table.metadata().snapshot_by_id(id?);
+        let ancestors = successors(by_id(self.snapshot_id), |it| by_id(it.parent_snapshot_id()));
+        let mut ancestors = ancestors.take(self.table.metadata().snapshots().len());
+        let found = ancestors.find(|snapshot| {
+            // That of another engine has no watermark, and one of format 1 no number.
+            let below = watermark(snapshot).unwrap_or_default();
+            !below.is_empty()
+                && below
+                    .get(&wanted.shard)
+                    .is_none_or(|end| *end <= wanted.from)
+        });
+        Some(found?.sequence_number()).filter(|sequence| *sequence > 0)
     }
 }
 
@@ -84,36 +122,21 @@ impl Lake {
     }
 }
 
-impl ShardRows {
-    fn may_be_in(&self, file: &FileInfo) -> bool {
-        let shard = i64::from(self.shard.0);
-        let tenant = self.tenant.as_str();
-        file.content == "data"
-            && file
-                .shards
-                .is_none_or(|(from, to)| (from..=to).contains(&shard))
-            && file
-                .seqs
-                .is_none_or(|(from, to)| number(from) < self.to && number(to) >= self.from)
-            && file
-                .times_us
-                .zip(self.from_us)
-                .is_none_or(|((_, last), from_us)| last >= from_us)
-            && file
-                .tenants
-                .as_ref()
-                .is_none_or(|(from, to)| from.as_str() <= tenant && tenant <= to.as_str())
+/// The positions that a shard may have in a file.
+fn range_of(entry: &Entry, shard: ShardId) -> Option<Range<Seq>> {
+    let statistics = &entry.file.statistics;
+    let has_shard = |(first, last)| (first..=last).contains(&i64::from(shard.0));
+    if entry.content != DataContentType::Data
+        || !statistics.range(Column::Shard).is_none_or(has_shard)
+    {
+        return None;
     }
-}
-
-fn of_shard(file: FileToRead) -> FileOfShard {
-    let (from, to) = file
-        .statistics
-        .range(Column::Sequence)
-        .map_or((Seq::FIRST, Seq(u64::MAX)), |(first, last)| {
-            (number(first), Seq(number(last).0 + 1))
-        });
-    FileOfShard { file, from, to }
+    if !entry.positions.is_empty() {
+        let found = entry.positions.iter().find(|(of, _)| *of == shard);
+        return found.map(|(_, range)| range.clone());
+    }
+    let (first, last) = statistics.range(Column::Sequence).unwrap_or((1, i64::MAX));
+    Some(number(first)..Seq(number(last).0 + 1))
 }
 
 fn number(seq: i64) -> Seq {
@@ -122,91 +145,39 @@ fn number(seq: i64) -> Seq {
 
 #[cfg(test)]
 mod tests {
+    use iceberg::spec::{DataFileBuilder, DataFileFormat, Datum, PartitionSpec};
+
     use super::*;
-
-    fn file() -> FileInfo {
-        FileInfo {
-            path: "a".to_owned(),
-            partition: String::new(),
-            content: "data",
-            rows: 10,
-            bytes: 100,
-            shards: Some((2, 4)),
-            seqs: Some((10, 19)),
-            times_us: Some((1_000, 2_000)),
-            tenants: Some(("b".to_owned(), "d".to_owned())),
-        }
-    }
-
-    fn rows() -> ShardRows {
-        ShardRows {
-            tenant: TenantId::new("c").unwrap(),
-            shard: ShardId(3),
-            from: Seq(1),
-            to: Seq(100),
-            from_us: None,
-        }
-    }
+    use crate::schema::id;
 
     #[test]
     fn bounds_decide_and_a_file_without_bounds_may_hold_anything() {
-        let is_in = |rows: ShardRows| rows.may_be_in(&file());
-        assert!(is_in(rows()));
-        assert!(!is_in(ShardRows {
-            shard: ShardId(1),
-            ..rows()
-        }));
-        assert!(!is_in(ShardRows {
-            shard: ShardId(5),
-            ..rows()
-        }));
-        assert!(
-            is_in(ShardRows {
-                from: Seq(19),
-                ..rows()
-            }) && !is_in(ShardRows {
-                from: Seq(20),
-                ..rows()
-            })
-        );
-        assert!(
-            is_in(ShardRows {
-                to: Seq(11),
-                ..rows()
-            }) && !is_in(ShardRows {
-                to: Seq(10),
-                ..rows()
-            })
-        );
-        assert!(
-            is_in(ShardRows {
-                from_us: Some(2_000),
-                ..rows()
-            }) && !is_in(ShardRows {
-                from_us: Some(2_001),
-                ..rows()
-            })
-        );
-        for tenant in ["a", "e"] {
-            assert!(
-                !is_in(ShardRows {
-                    tenant: TenantId::new(tenant).unwrap(),
-                    ..rows()
-                }),
-                "{tenant}"
-            );
-        }
-        let silent = FileInfo {
-            shards: None,
-            seqs: None,
-            times_us: None,
-            tenants: None,
-            ..file()
+        let mut file = DataFileBuilder::default();
+        file.file_path("a".to_owned())
+            .file_format(DataFileFormat::Parquet);
+        file.content(DataContentType::Data)
+            .record_count(10)
+            .file_size_in_bytes(100);
+        let ranges = |file: &DataFileBuilder| {
+            let entry = Entry::of(&file.build().unwrap(), &PartitionSpec::unpartition_spec());
+            [1, 2, 4, 5]
+                .map(|shard| range_of(&entry, ShardId(shard)).map(|it| (it.start.0, it.end.0)))
         };
-        assert!(rows().may_be_in(&silent));
-        assert!(!rows().may_be_in(&FileInfo {
-            content: "position-deletes",
-            ..silent
-        }));
+        assert_eq!(ranges(&file), [Some((1, 1 << 63)); 4]);
+        let bounds = |shard: i32, seq: i64| {
+            [
+                (id(Column::Shard), Datum::int(shard)),
+                (id(Column::Sequence), Datum::long(seq)),
+            ]
+        };
+        file.lower_bounds(bounds(2, 10).into())
+            .upper_bounds(bounds(4, 19).into());
+        assert_eq!(ranges(&file), [None, Some((10, 20)), Some((10, 20)), None]);
+        file.nan_value_counts([((1 << 30) + 8, 12), ((1 << 30) + 9, 14)].into());
+        assert_eq!(ranges(&file), [None, None, Some((12, 14)), None]);
+        assert_eq!(
+            ranges(file.content(DataContentType::PositionDeletes)),
+            [None; 4]
+        );
     }
 }

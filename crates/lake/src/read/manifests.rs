@@ -62,10 +62,21 @@ impl Pinned {
         filter: &FileFilter,
         select: impl Fn(&Entry) -> Option<T> + Send + Sync,
     ) -> Result<Vec<T>, LakeError> {
+        self.select_after(None, filter, select).await
+    }
+
+    /// The same for the files that were added after the snapshot with this sequence number.
+    pub(crate) async fn select_after<T: Send>(
+        &self,
+        sequence: Option<i64>,
+        filter: &FileFilter,
+        select: impl Fn(&Entry) -> Option<T> + Send + Sync,
+    ) -> Result<Vec<T>, LakeError> {
         let manifests = self.manifests().await?;
         let mut reads = Vec::new();
         for manifest in manifests.iter() {
-            if filter.overlaps(times_of(&self.table, manifest))
+            if Some(manifest.sequence_number) > sequence
+                && filter.overlaps(times_of(&self.table, manifest))
                 && filter.may_match_types(manifest, spec_of(&self.table, manifest)?)
             {
                 reads.push(self.entries(manifest).boxed());
@@ -74,10 +85,9 @@ impl Pinned {
         let (mut reads, mut selected) =
             (stream::iter(reads).buffered(CONCURRENT_READS), Vec::new());
         while let Some(entries) = reads.try_next().await? {
-            let matching = entries
-                .live
-                .iter()
-                .filter(|entry| filter.may_match(&entry.file.statistics));
+            let matching = entries.live.iter().filter(|entry| {
+                Some(entry.sequence) > sequence && filter.may_match(&entry.file.statistics)
+            });
             selected.extend(matching.filter_map(&select));
         }
         Ok(selected)

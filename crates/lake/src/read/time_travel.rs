@@ -194,7 +194,7 @@ fn info(snapshot: &Snapshot, current: Option<i64>) -> Result<SnapshotInfo, LakeE
     })
 }
 
-fn watermark(snapshot: &Snapshot) -> Result<Watermark, LakeError> {
+pub(super) fn watermark(snapshot: &Snapshot) -> Result<Watermark, LakeError> {
     let text = snapshot.summary().additional_properties.get(WATERMARK);
     text.map_or_else(
         || Ok(Watermark::new()),

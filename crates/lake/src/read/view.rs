@@ -144,7 +144,8 @@ impl View {
     pub async fn files_of_shard(&self, wanted: &ShardRows) -> Result<Vec<FileOfView>, LakeError> {
         let mut files = Vec::new();
         for (table, pinned) in self.tables.iter().enumerate() {
-            let of_table = pinned.files_of_shard(wanted).await?;
+            let before = (table == 0).then(|| pinned.last_without(wanted)).flatten();
+            let of_table = pinned.files_after(before, wanted).await?;
             files.extend(
                 of_table
                     .into_iter()

@@ -11,8 +11,9 @@ use iceberg::{Error, ErrorKind};
 use parquet::file::metadata::{ParquetMetaData, RowGroupMetaData};
 
 use crate::LakeError;
-use crate::statistics::SORT_ORDER_ID;
 use crate::statistics::footer::Metrics;
+use crate::statistics::positions::Positions;
+use crate::statistics::{SORT_ORDER_ID, has_several_shards};
 
 /// A complete Parquet file.
 pub(crate) struct ParquetFile {
@@ -21,16 +22,20 @@ pub(crate) struct ParquetFile {
     pub(crate) footer: ParquetMetaData,
     /// NaN counts by field id; the footer does not have them.
     pub(crate) nans: HashMap<i32, u64>,
+    pub(crate) positions: Positions,
 }
 
 impl ParquetFile {
     pub(crate) fn into_data_file(
-        self,
+        mut self,
         table: &TableMetadata,
         spec: &PartitionSpec,
         partition: Struct,
     ) -> Result<DataFile, LakeError> {
         let metrics = Metrics::of(&self.footer, table)?;
+        if has_several_shards(&metrics.lower, &metrics.upper) {
+            self.nans.extend(self.positions.into_counts());
+        }
         let groups = self.footer.row_groups().iter();
         DataFileBuilder::default()
             .content(DataContentType::Data)

@@ -14,6 +14,7 @@ use watershed_schema::Column;
 
 use crate::format::encoding::{Encodings, FileShape, GROUP_ROWS_MAX, Grade};
 use crate::statistics::footer::remove_bounds;
+use crate::statistics::positions::Positions;
 use crate::{FieldNames, LakeError, schema};
 
 /// Longest file of the archiver; Iceberg's default.
@@ -22,8 +23,8 @@ const TARGET_BYTES: usize = TableProperties::PROPERTY_WRITE_TARGET_FILE_SIZE_BYT
 /// Short: a merge holds a page of each of many such files. Longer ones take a percent less.
 const PAGE_BYTES: usize = 256 << 10;
 
-/// The file, its footer, and how many values of which column are not a number.
-pub(crate) type Closed = (Vec<u8>, ParquetMetaData, HashMap<i32, u64>);
+/// The file, its footer, how many values of which column are not a number, and its positions.
+pub(crate) type Closed = (Vec<u8>, ParquetMetaData, HashMap<i32, u64>, Positions);
 
 pub(crate) struct PartFile {
     file: SerializedFileWriter<Vec<u8>>,
@@ -34,6 +35,7 @@ pub(crate) struct PartFile {
     places: Vec<usize>,
     rows: usize,
     nans: HashMap<i32, u64>,
+    positions: Positions,
     fields: FieldNames,
 }
 
@@ -72,6 +74,7 @@ impl PartFile {
             schema,
             rows: 0,
             nans,
+            positions: Positions::default(),
             fields: FieldNames::default(),
         })
     }
@@ -91,6 +94,7 @@ impl PartFile {
                 *self.nans.entry(schema::id(known)).or_default() += nans_of(column);
             }
         }
+        self.positions.add_rows(rows)?;
         self.fields.add_rows(rows);
         self.rows += rows.num_rows();
         Ok(())
@@ -131,7 +135,12 @@ impl PartFile {
         self.file
             .append_key_value_metadata(self.fields.footer_entry());
         let footer = self.file.finish()?;
-        Ok((std::mem::take(self.file.inner_mut()), footer, self.nans))
+        Ok((
+            std::mem::take(self.file.inner_mut()),
+            footer,
+            self.nans,
+            self.positions,
+        ))
     }
 }
 

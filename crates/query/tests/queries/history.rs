@@ -24,7 +24,7 @@ fn all() -> ShardRows {
     }
 }
 
-async fn history(engine: &Engine, wanted: ShardRows) -> History {
+pub(crate) async fn history(engine: &Engine, wanted: ShardRows) -> History {
     engine
         .history(wanted, Vec::new())
         .await
@@ -33,7 +33,7 @@ async fn history(engine: &Engine, wanted: ShardRows) -> History {
 }
 
 /// The numbers and ids of what comes; that steps follow each other is checked.
-async fn reported(history: &mut History, from: Seq) -> Vec<(u64, String)> {
+pub(crate) async fn reported(history: &mut History, from: Seq) -> Vec<(u64, String)> {
     let (mut events, mut at) = (Vec::new(), from);
     while let Some(step) = history.next_step().await.expect("reads") {
         assert_eq!(step.from, at, "without a hole");

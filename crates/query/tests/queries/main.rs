@@ -9,6 +9,7 @@ mod foreign_readers;
 mod history;
 mod live;
 mod optimizations;
+mod resumes;
 mod round_trips;
 mod scans;
 mod search_text;

@@ -98,7 +98,7 @@ impl Merger<'_> {
         };
         let slices = rewrite.slices(gone).await?;
         let done = rewrite
-            .write(&slices, &task.spec, task.partition.clone(), task.grade)
+            .write(slices, &task.spec, task.partition.clone(), task.grade)
             .await?;
         task.check_rows(done.as_ref().map(|done| &done.file))?;
         Ok(done)

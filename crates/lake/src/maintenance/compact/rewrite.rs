@@ -31,11 +31,12 @@ use super::live::LiveFile;
 use super::order::{Order, Part};
 use super::sample;
 use super::slices::Slices;
-use super::source::{Chunks, Source};
+use super::source::{Batch, Chunks, Source};
 use super::target::Target;
 use crate::cache::filter_cache::Key;
 use crate::derived::{Content, Derived};
 use crate::format::encoding::{FileShape, Grade};
+use crate::statistics::positions::{self, Positions};
 use crate::storage::turns::Turn;
 use crate::words::collector::Indexing;
 use crate::words::directory::Directory;
@@ -104,13 +105,14 @@ impl<'a> Rewrite<'a> {
         }
     }
 
-    /// The slices of all rows but those that are `gone`.
+    /// The slices of all rows but those that are `gone`, and the positions of all.
     pub(crate) async fn slices(
         &self,
         gone: Option<BooleanBuffer>,
-    ) -> Result<Vec<Slice<'_>>, LakeError> {
+    ) -> Result<(Vec<Slice<'_>>, Positions), LakeError> {
         let sources = Vec::from_iter(&self.sources);
-        let chunks = fetch(&sources, &schema::SORT_KEYS.map(schema::id)).await?;
+        let columns = schema::SORT_KEYS.into_iter().chain(positions::COLUMNS);
+        let chunks = fetch(&sources, &Vec::from_iter(columns.map(schema::id))).await?;
         let _turn = self.turn().await;
         let all = Vec::from_iter(sources.into_iter().zip(&chunks));
         let rows_min = self.written.files().layout().slice_rows_min;
@@ -124,20 +126,24 @@ impl<'a> Rewrite<'a> {
                 sources: places.iter().map(|at| &self.sources[*at]).collect(),
             })
         };
-        slices.inputs().into_iter().map(slice).collect()
+        let slices = slices.inputs().into_iter().map(slice);
+        Ok((
+            slices.collect::<Result<_, LakeError>>()?,
+            positions_of(&all)?,
+        ))
     }
 
     /// Writes these rows; no file when there are none.
     pub(crate) async fn write(
         &self,
-        slices: &[Slice<'_>],
+        (slices, positions): (Vec<Slice<'_>>, Positions),
         spec: &PartitionSpecRef,
         partition: Struct,
         grade: Grade,
     ) -> Result<Option<Rewritten>, LakeError> {
         let layout = self.written.files().layout();
         let mut parts = Vec::new();
-        for Slice { sources, order } in slices {
+        for Slice { sources, order } in &slices {
             let cut = order.cut(sources.len(), layout.group_rows_max);
             parts.extend(cut.into_iter().map(|part| (&sources[..], part)));
         }
@@ -208,6 +214,7 @@ impl<'a> Rewrite<'a> {
             bytes,
             footer,
             nans,
+            positions,
         }
         .into_data_file(self.table.metadata(), spec, partition)?;
         Ok(Some(Rewritten {
@@ -325,6 +332,25 @@ impl<'a> Rewrite<'a> {
         windows.push(&fields[from..]);
         windows
     }
+}
+
+fn positions_of(inputs: &[(&Source, &Chunks)]) -> Result<Positions, LakeError> {
+    let (ids, mut all) = (positions::COLUMNS.map(schema::id), Positions::default());
+    let batch = Batch {
+        from_row: 0,
+        bytes: PIECE_BYTES,
+        rows_max: 8_192,
+    };
+    for (source, chunks) in inputs {
+        let (places, batches) = source.read(chunks, &ids, batch)?;
+        if let [Some(shards), Some(seqs)] = places[..] {
+            for rows in batches {
+                let rows = rows?;
+                all.add(rows.column(shards), rows.column(seqs))?;
+            }
+        }
+    }
+    Ok(all)
 }
 
 async fn fetch(sources: &[&Source], ids: &[i32]) -> Result<Vec<Chunks>, LakeError> {
