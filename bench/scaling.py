@@ -125,7 +125,7 @@ def main(binary: str, earlier: str | None, only: str, rounds: int) -> None:
             cases[f"{load[0]} spans, one node, earlier"] = partial(paced, binary, earlier, 1, load, [])
         cases[f"{load[0]} spans, three nodes"] = partial(run, size=3, settings=[])
         cases[f"{load[0]} spans, three nodes, over 16 shards"] = partial(run, size=3, settings=["shards=16", ALL_SHARDS])
-    by_threshold = ["shards=128", "high_volume_threshold=40000"]
+    by_threshold = ["shards=128", "high_volume_threshold=40000", "high_volume_grow_after=0s"]
     cases["512 spans, three nodes, 128 shards, by threshold"] = partial(paced, binary, binary, 3, LARGE, by_threshold)
     cases |= {f"idle, {shards} shards": partial(idle, binary, shards) for shards in (4, 128)}
     cases |= {f"saturated, {size} nodes": partial(saturated, binary, size) for size in (3, 6)}

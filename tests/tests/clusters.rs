@@ -7,3 +7,4 @@ mod long;
 mod membership;
 mod persons;
 mod routing;
+mod shrinking;

@@ -25,7 +25,6 @@ pub use common::clock::now_us;
 pub use common::error::{GatewayError, OperatorError, StartError};
 pub use common::priority;
 pub use common::storage::{DiskSpace, HotLimits, Storage, StorageSettings};
-pub use control::controller::Threshold;
 pub use control::health::{GroupHealth, Health, ReplicaHealth};
 pub use control::key_log::KeyLog;
 pub use control::objects::{ObjectError, ObjectKey, ObjectLog};
@@ -41,4 +40,5 @@ pub use shard::replica::{AppendError, Appended, Erased, Page, ReadError, Replica
 pub use shard::{ShardHandle, StaleReplica};
 pub use shard::{recovery, seed};
 pub use subscriber::{Course, Cursor, Filter, FilterError, OnLag, Pages, Step, Subscriber};
+pub use watershed_cluster::Threshold;
 pub use watershed_cluster::{Layout, Routing};

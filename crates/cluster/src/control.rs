@@ -18,7 +18,7 @@ pub use keys::{KEYS_MAX, Key, Keys};
 pub use machine::Control;
 pub use objects::Objects;
 pub use outcome::{Accepted, Outcome, Refusal, decode_outcome};
-pub use plan::{Seen, Step, due_groups, next_step, places_for, spread_step};
+pub use plan::{Loads, Seen, Step, Threshold, due_groups, next_step, places_for};
 pub use revision::WAITS_REVISION;
 pub use revision::{
     CONTROL_REVISION, DELETION_JOBS_REVISION, EXPIRY_REVISION, METERS_REVISION,

@@ -162,6 +162,25 @@ impl Routing {
         shards.into_iter().collect()
     }
 
+    /// The shards that a tenant no longer has, each with the generation that took it away.
+    #[must_use]
+    pub fn left_shards(&self, tenant: &TenantId) -> BTreeMap<ShardId, u64> {
+        let (history, mut left) = (self.history(tenant), BTreeMap::new());
+        for (earlier, next) in history.iter().zip(history.iter().skip(1)) {
+            left.extend(
+                earlier
+                    .layout
+                    .shards()
+                    .into_iter()
+                    .map(|shard| (shard, next.since)),
+            );
+            for shard in next.layout.shards() {
+                left.remove(&shard);
+            }
+        }
+        left
+    }
+
     /// Spreads a tenant over all shards within the first generation, as release 0.1.2 does.
     pub(crate) fn spread_from_start(&mut self, tenant: TenantId) {
         if !self.was_spread_over_all(&tenant) {
@@ -295,6 +314,10 @@ mod tests {
                 prop_assert_eq!(routing != before, routing.size() > before.size());
                 prop_assert!(routing.history(&tenant).starts_with(&before.history(&tenant)));
                 written.push(routing.layout(&tenant).shard(&tenant, trace));
+                let mut left = before.left_shards(&tenant);
+                left.extend(before.layout(&tenant).shards().into_iter().map(|shard| (shard, routing.generation())));
+                left.retain(|shard, _| !routing.layout(&tenant).shards().contains(shard));
+                prop_assert_eq!(routing.left_shards(&tenant), left);
             }
             for looked in [routing.query_shards(&tenant, Some(trace)), routing.query_shards(&tenant, None)] {
                 prop_assert!(written.iter().all(|shard| looked.contains(shard)));

@@ -126,6 +126,10 @@ pub struct Config {
     pub high_volume_tenants: Vec<String>,
     /// A tenant gets one shard for each so many events a minute, up to one for each node; 0 turns that off. In a cluster that release 0.1.2 or earlier founded, it applies only if it is set.
     pub high_volume_threshold: u64,
+    /// Time for which a tenant's rate must last before it gets more shards.
+    pub high_volume_grow_after: DurationSetting,
+    /// Time after which a tenant returns to fewer shards, if those would have been at most half full. `0s`: never.
+    pub high_volume_shrink_after: DurationSetting,
     /// Memory for everything that clients cause: request bodies, queries and streams. `0B`: half of the container's memory limit, or of the machine's memory.
     pub memory_budget: SizeSetting,
     /// Bytes of requests in flight; more is refused with `RESOURCE_EXHAUSTED`.
@@ -237,6 +241,8 @@ impl Default for Config {
             shards: 4,
             high_volume_tenants: Vec::new(),
             high_volume_threshold: 300_000,
+            high_volume_grow_after: DurationSetting::from_secs(300),
+            high_volume_shrink_after: DurationSetting::from_secs(12 * 3_600),
             memory_budget: SizeSetting(0),
             budget: SizeSetting(64 << 20),
             hot_retention: DurationSetting::from_secs(300),

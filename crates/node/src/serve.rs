@@ -331,6 +331,8 @@ async fn start(
         threshold: Threshold {
             events_per_minute: config.high_volume_threshold,
             is_set: config.is_threshold_set,
+            grow_after: config.high_volume_grow_after.0,
+            shrink_after: config.high_volume_shrink_after.0,
         },
         ingest_actors: std::thread::available_parallelism().map_or(1, usize::from),
         hot_retention: config.hot_retention.0,

@@ -31,18 +31,16 @@ impl HotTier for ClusterShards {
         trace: Option<&str>,
     ) -> Result<Vec<HotRange>, HotTierError> {
         let unavailable = |error: ReadError| HotTierError::Unavailable(error.to_string());
-        let homes = self
-            .0
-            .fresh_routing()
-            .await
-            .map_err(unavailable)?
-            .query_shards(tenant, trace.map(str::as_bytes));
+        let routing = self.0.fresh_routing().await.map_err(unavailable)?;
+        let homes = routing.query_shards(tenant, trace.map(str::as_bytes));
+        let left = routing.left_shards(tenant);
         let tail = async |shard: &ShardHandle| {
-            let now = shard.read_index().await.map_err(unavailable)?;
+            let range = shard.hot_range(left.get(&shard.id()).copied());
+            let range = range.await.map_err(unavailable)?;
             Ok(HotRange {
                 shard: shard.id(),
-                trimmed: now.trimmed(),
-                to: now.tail(),
+                trimmed: range.start,
+                to: range.end,
             })
         };
         let shards = self

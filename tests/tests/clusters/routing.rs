@@ -15,12 +15,12 @@ use watershed_tests::server::Server;
 use watershed_tests::{answered, curl, number, until};
 
 const PATIENCE: Duration = Duration::from_secs(60);
-const COUNT: &str = "SELECT count(*) FROM events";
-const SHARDS: &str = "SELECT count(DISTINCT _shard) FROM events";
+pub(super) const COUNT: &str = "SELECT count(*) FROM events";
+pub(super) const SHARDS: &str = "SELECT count(DISTINCT _shard) FROM events";
 
 /// Every third event is a change of one of 20 tables, and every third one of 20 objects. Each trace
 /// has events of all kinds, and far apart. Returns the number of duplicates.
-async fn send(client: &Client, numbers: Range<u64>) -> u64 {
+pub(super) async fn send(client: &Client, numbers: Range<u64>) -> u64 {
     let event = |number: u64| {
         let mut event = json!({
             "id": number.to_string(), "event_type": "track", "event_name": "n", "timestamp": "2026-01-01T00:00:00Z",
@@ -76,7 +76,7 @@ fn cli(node: &Server, arguments: &[&str]) -> String {
     printed
 }
 
-async fn placed(client: &Client, tenant: &str) -> TenantStatus {
+pub(super) async fn placed(client: &Client, tenant: &str) -> TenantStatus {
     let tenants = client.cluster().describe().await.expect("answers").tenants;
     tenants
         .into_iter()
@@ -238,6 +238,7 @@ async fn tenant_above_the_threshold_gets_only_the_shards_that_it_needs() {
     let settings = [
         ("WATERSHED_SHARDS", "6"),
         ("WATERSHED_HIGH_VOLUME_THRESHOLD", "1000"),
+        ("WATERSHED_HIGH_VOLUME_GROW_AFTER", "3s"),
     ];
     let cluster = Cluster::start_with(dir.path(), 3, &settings);
     cluster.settled(0).await;

@@ -7,7 +7,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ractor::ActorProcessingErr;
-use watershed_cluster::{ControlView, GroupError, Step, minimum_for, next_step, spread_step};
+use watershed_cluster::{
+    ControlView, GroupError, Loads, Step, Threshold, minimum_for, next_step, places_for,
+};
 use watershed_schema::NodeId;
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{AssignShard, NodeState, ReplicaStatus};
@@ -25,15 +27,6 @@ const GIVEN_UP: Duration = Duration::from_secs(300);
 /// The time between two reports while nothing is to be done, and the members are the same.
 const REST: Duration = Duration::from_secs(2);
 
-/// The setting `high_volume_threshold`. The default spreads no tenant.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Threshold {
-    /// The rate for which a tenant gets one shard; 0 for no limit.
-    pub events_per_minute: u64,
-    /// Whether the operator chose it. Otherwise it does not apply to clusters of earlier releases.
-    pub is_set: bool,
-}
-
 pub(crate) struct Controller {
     control: ControlHandle,
     operator: Operator,
@@ -42,6 +35,7 @@ pub(crate) struct Controller {
     /// The step that failed last; its retries are not logged.
     failed: Option<Step>,
     threshold: Threshold,
+    loads: Loads,
     /// When the last reports had nothing to do, and the cluster at that time.
     settled: Option<(Instant, Arc<ControlView>)>,
 }
@@ -54,6 +48,7 @@ impl Controller {
             last_seen: BTreeMap::new(),
             failed: None,
             threshold,
+            loads: Loads::default(),
             settled: None,
         }
     }
@@ -83,6 +78,7 @@ impl Controller {
     async fn look(&mut self) {
         self.control.update_peers().await;
         if !self.control.is_leader() {
+            self.loads = Loads::default();
             return self.last_seen.clear();
         }
         let alive = self.alive();
@@ -114,13 +110,11 @@ impl Controller {
                 .map(|replica| NodeId(replica.node))
                 .collect();
             let (view, silent, seen) = (self.control.view(), &alive - &reported, seen(&replicas));
-            let applies = self.threshold.is_set || view.spreads_by_default;
-            let threshold = if applies {
-                self.threshold.events_per_minute
-            } else {
-                0
-            };
-            let step = spread_step(&view, &rates, threshold, &seen);
+            let change = (self.loads).observe(&view, &rates, &self.threshold, Instant::now());
+            let step = change.map(|(tenant, count)| Step::Spread {
+                places: places_for(&view.routing, &tenant, count, &seen),
+                tenant,
+            });
             let Some(step) = step.or_else(|| next_step(&view, &alive, &silent, &seen)) else {
                 let is_whole = silent.is_empty() && seen.len() > view.shards.len();
                 self.settled = is_whole.then(|| (Instant::now(), view));

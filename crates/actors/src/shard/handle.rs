@@ -6,6 +6,7 @@ mod append;
 mod coverage;
 mod erasure;
 mod expiry;
+mod left;
 mod mirror;
 mod stale;
 pub(crate) mod wire;

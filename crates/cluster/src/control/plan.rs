@@ -7,6 +7,7 @@
 //! removed when it holds nothing. Until then its folder can still return and complete a quorum.
 
 mod leaders;
+mod load;
 mod spread;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +18,8 @@ use watershed_schema::{GroupId, NodeId, ShardId, TenantId};
 use super::ControlView;
 use crate::placement::{Member, balanced, place};
 
-pub use spread::{places_for, spread_step};
+pub use load::{Loads, Threshold};
+pub use spread::places_for;
 
 /// Voters of the control group: enough to lose one, or two of a larger cluster.
 const CONTROL_VOTERS_MAX: usize = 5;

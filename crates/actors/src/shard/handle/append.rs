@@ -24,6 +24,8 @@ pub(super) struct KnownFences {
     fences: Mutex<Fences>,
     /// The shard remembers no id of an earlier generation.
     oldest_generation: AtomicU64,
+    /// No event of an earlier generation is in the log or in a dead letter.
+    pub(super) emptied_generation: AtomicU64,
 }
 
 impl ShardHandle {

@@ -4,31 +4,8 @@ use std::collections::BTreeMap;
 
 use watershed_schema::{GroupId, ShardId, TenantId};
 
-use super::{Seen, Step};
-use crate::{ControlView, Layout, Routing};
-
-/// Gives a tenant one shard for each `threshold` events of its rate, but not more than one for each
-/// node: two shards on one leader would cost more and carry the same. It never takes shards away.
-#[must_use]
-pub fn spread_step(
-    view: &ControlView,
-    rates: &BTreeMap<TenantId, u64>,
-    threshold: u64,
-    seen: &BTreeMap<GroupId, Seen>,
-) -> Option<Step> {
-    if threshold == 0 || !view.has_generations() {
-        return None;
-    }
-    let most = view.members().len().min(view.routing.shards().into());
-    rates.iter().find_map(|(tenant, rate)| {
-        let needed =
-            usize::try_from(rate.div_ceil(threshold)).map_or(most, |count| count.min(most));
-        (needed > view.routing.layout(tenant).shards().len()).then(|| Step::Spread {
-            tenant: tenant.clone(),
-            places: places_for(&view.routing, tenant, needed, seen),
-        })
-    })
-}
+use super::Seen;
+use crate::{Layout, Routing};
 
 /// `count` shards for a tenant, starting with those that it has. Each further one has the leader, and
 /// then the followers, that do least for the tenant; of equal shards, that with the fewest spread tenants.

@@ -184,8 +184,16 @@ impl Model {
     /// Spreads a tenant as its rate demands, and returns the leaders of its shards.
     fn spread(&mut self, tenant: &TenantId, rate: u64, threshold: u64) -> Vec<NodeId> {
         let rates = BTreeMap::from([(tenant.clone(), rate)]);
-        if let Some(step) = spread_step(&self.view, &rates, threshold, &self.seen) {
-            self.carry_out(step);
+        let threshold = Threshold {
+            events_per_minute: threshold,
+            is_set: true,
+            ..Threshold::default()
+        };
+        let now = std::time::Instant::now();
+        if let Some((tenant, count)) = Loads::default().observe(&self.view, &rates, &threshold, now)
+        {
+            let places = places_for(&self.view.routing, &tenant, count, &self.seen);
+            self.carry_out(Step::Spread { tenant, places });
         }
         let shards = self.view.routing.layout(tenant).shards();
         shards
