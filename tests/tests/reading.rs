@@ -8,6 +8,7 @@ mod flight;
 mod jaeger;
 mod keyed;
 mod live;
+mod live_random;
 mod live_resume;
 mod long;
 mod mcp;

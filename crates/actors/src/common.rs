@@ -1,5 +1,6 @@
 //! The parts that all actors use: limits on bytes and disk space, the clock, and supervision.
 
+pub(crate) mod appending;
 pub(crate) mod background;
 pub(crate) mod backlog;
 pub(crate) mod budget;

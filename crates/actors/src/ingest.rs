@@ -188,6 +188,11 @@ async fn append(
     permit: Permit,
 ) -> (Appended, Option<AppendError>) {
     let (permit, mut appended) = (Arc::new(permit), Appended::default());
+    let _open = Vec::from_iter(
+        batches
+            .iter()
+            .map(|it| shards.appending().begin(it.tenant())),
+    );
     for batch in batches {
         match shards.append(batch, Arc::clone(&permit)).await {
             Ok(done) => {

@@ -349,6 +349,7 @@ impl Node {
     /// [`AppendError`] of the first part that failed; other parts may be committed, a retry is recognised.
     #[boxed]
     pub async fn append(&self, batch: EventBatch, permit: Permit) -> Result<Appended, AppendError> {
+        let _open = self.inner.shards.appending().begin(batch.tenant());
         self.inner.shards.append(batch, Arc::new(permit)).await
     }
 

@@ -6,6 +6,7 @@
 //! A fence in one of its shards tells a subscriber that the routing has changed, before any of the
 //! tenant's events is in a new shard.
 
+mod by_shard;
 mod filter;
 mod hub;
 mod index;
@@ -202,7 +203,8 @@ impl Subscriber {
                 return Ok(step);
             }
             for index in 0..self.follows.len() {
-                if let Some(step) = self.step(index).await? {
+                let cut = self.cut(self.follows[index].shard.id());
+                if let Some(step) = self.step(index, cut).await? {
                     self.follows.rotate_left(index + 1);
                     return Ok(step);
                 }
@@ -322,15 +324,15 @@ impl Subscriber {
         }
     }
 
-    /// The next step of a shard, or `None` at its tail.
-    async fn step(&mut self, index: usize) -> Result<Option<Step>, ReadError> {
+    /// The next step of a shard, or `None` at `cut` or at its tail.
+    async fn step(&mut self, index: usize, cut: Seq) -> Result<Option<Step>, ReadError> {
         let positions = self.follows[index].shard.positions();
         if positions.generation() > self.generation {
             Box::pin(self.pass_fence(positions.generation())).await?;
         }
         let follow = &self.follows[index];
         let (shard, from, tail) = (follow.shard.id(), follow.next, positions.tail());
-        let end = tail.min(self.cut(shard));
+        let end = tail.min(cut);
         if from >= end {
             return Ok(None);
         }
@@ -357,7 +359,7 @@ impl Subscriber {
         };
         // A page may reach beyond a cut, or beyond a fence that came meanwhile.
         if let Step::Events { to, .. } | Step::Trimmed { to, .. } = &mut step
-            && self.follows.len() > 1
+            && (self.follows.len() > 1 || cut < Seq(u64::MAX))
         {
             *to = end.min(*to);
         }

@@ -11,6 +11,7 @@ mod shape;
 mod window;
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use arrow::array::{AsArray as _, RecordBatch, UInt32Array};
@@ -26,11 +27,12 @@ use window::Window;
 
 pub use compile::LiveQuery;
 
+/// The closed windows whose rows are computed at once.
+const TAKEN_MAX: usize = 256;
+
 /// Limits on the open windows of a live query.
 #[derive(Clone, Copy, Debug)]
 pub struct LiveLimits {
-    /// Windows.
-    pub windows: usize,
     /// Groups of all windows.
     pub groups: usize,
     /// Bytes of accumulators and groups.
@@ -40,7 +42,6 @@ pub struct LiveLimits {
 impl Default for LiveLimits {
     fn default() -> Self {
         Self {
-            windows: 1_000,
             groups: 100_000,
             bytes: 64 << 20,
         }
@@ -53,11 +54,14 @@ pub struct Windows {
     query: Arc<LiveQuery>,
     every_us: i64,
     limits: LiveLimits,
-    /// By their begin.
+    /// By their begin. Those that have closed stay until their rows are taken.
     open: BTreeMap<i64, Window>,
     /// Windows that begin before are closed.
     closed_us: i64,
     late: u64,
+    /// The sums over `open`.
+    groups: usize,
+    bytes: usize,
     /// From the budget of the stream step in which the windows were created.
     memory: Reservation,
 }
@@ -80,6 +84,8 @@ impl Windows {
             open: BTreeMap::new(),
             closed_us: i64::MIN,
             late: 0,
+            groups: 0,
+            bytes: 0,
             memory,
         }
     }
@@ -112,20 +118,18 @@ impl Windows {
         self.late
     }
 
-    /// When the last open window ends.
+    /// The ends of the first and the last window.
     #[must_use]
-    pub fn end_us(&self) -> Option<i64> {
-        self.open
-            .keys()
-            .next_back()
-            .map(|start| start + self.every_us)
+    pub fn ends_us(&self) -> Option<RangeInclusive<i64>> {
+        let ends = || self.open.keys().map(|start| start + self.every_us);
+        Some(ends().next()?..=ends().next_back()?)
     }
 
     /// Adds events.
     ///
     /// # Errors
     /// [`QueryError::InvalidSql`] when an expression cannot be computed, [`QueryError::LiveLimit`] and
-    /// [`QueryError::Memory`] when there are too many windows or groups.
+    /// [`QueryError::Memory`] when there are too many groups.
     pub fn add<'a>(
         &mut self,
         rows: impl IntoIterator<Item = (ShardId, Seq, Row<'a>)>,
@@ -141,11 +145,13 @@ impl Windows {
     fn add_batch(&mut self, rows: RecordBatch) -> Result<(), QueryError> {
         let rows = filter_record_batch(&rows, &self.query.condition(&rows)?).map_err(internal)?;
         for (start, rows) in self.by_window(&rows)? {
-            let window = match self.open.get_mut(&start) {
-                Some(window) => window,
-                None => self.open.entry(start).or_insert(Window::new(&self.query)?),
-            };
+            let mut window = self
+                .remove(start)
+                .map_or_else(|| Window::new(&self.query), Ok)?;
             window.add(&self.query, &rows)?;
+            self.groups += window.groups();
+            self.bytes += window.bytes();
+            self.open.insert(start, window);
             self.check()?;
         }
         Ok(())
@@ -173,57 +179,61 @@ impl Windows {
         places.into_iter().map(part).collect()
     }
 
+    fn remove(&mut self, start: i64) -> Option<Window> {
+        let window = self.open.remove(&start)?;
+        self.groups -= window.groups();
+        self.bytes -= window.bytes();
+        Some(window)
+    }
+
     fn check(&mut self) -> Result<(), QueryError> {
-        let LiveLimits {
-            windows,
-            groups,
-            bytes,
-        } = self.limits;
-        if self.open.len() > windows {
-            return Err(QueryError::LiveLimit {
-                what: "windows",
-                limit: windows,
-            });
-        }
-        if self.open.values().map(Window::groups).sum::<usize>() > groups {
+        let LiveLimits { groups, bytes } = self.limits;
+        if self.groups > groups {
             return Err(QueryError::LiveLimit {
                 what: "groups",
                 limit: groups,
             });
         }
-        let used: usize = self.open.values().map(Window::bytes).sum();
-        if used > bytes {
+        if self.bytes > bytes {
             return Err(QueryError::Memory {
                 limit: bytes,
                 message: "state of the open windows".to_owned(),
             });
         }
-        Ok(self.memory.try_resize(self.query.bytes + used)?)
+        Ok(self.memory.try_resize(self.query.bytes + self.bytes)?)
     }
 
-    /// Whether [`Windows::close`] would compute rows.
+    /// Closes the windows that end at or before a time.
+    pub fn close(&mut self, until_us: i64) {
+        let start = until_us.saturating_sub(until_us.rem_euclid(self.every_us));
+        self.closed_us = self.closed_us.max(start);
+    }
+
+    /// Windows that begin before this time are closed, and their rows were taken.
     #[must_use]
-    pub fn has_due(&self, until_us: i64) -> bool {
-        self.open
-            .keys()
-            .next()
-            .is_some_and(|start| start + self.every_us <= until_us)
+    pub fn returned_us(&self) -> i64 {
+        let first = self.open.keys().next();
+        first.map_or(self.closed_us, |start| self.closed_us.min(*start))
     }
 
-    /// Closes the windows that end at or before a time; their rows, in the order of windows and groups.
+    /// Whether [`Windows::take_closed`] has rows.
+    #[must_use]
+    pub fn has_closed(&self) -> bool {
+        self.returned_us() < self.closed_us
+    }
+
+    /// The rows of the next closed windows, in the order of windows and groups.
     ///
     /// # Errors
     /// [`QueryError::InvalidSql`] when what is selected cannot be computed.
-    pub fn close(&mut self, until_us: i64) -> Result<Vec<RecordBatch>, QueryError> {
-        self.closed_us = self
-            .closed_us
-            .max(until_us - until_us.rem_euclid(self.every_us));
-        let open = self.open.split_off(&self.closed_us);
-        let closed = std::mem::replace(&mut self.open, open);
-        self.memory.shrink(closed.values().map(Window::bytes).sum());
-        closed
-            .into_iter()
-            .map(|(start, window)| window.rows(&self.query, start..start + self.every_us))
-            .collect()
+    pub fn take_closed(&mut self) -> Result<Vec<RecordBatch>, QueryError> {
+        let mut taken = Vec::new();
+        while taken.len() < TAKEN_MAX && self.has_closed() {
+            let start = self.returned_us();
+            let window = self.remove(start).expect("invariant: it is the first");
+            self.memory.shrink(window.bytes());
+            taken.push(window.rows(&self.query, start..start + self.every_us)?);
+        }
+        Ok(taken)
     }
 }

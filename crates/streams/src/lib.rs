@@ -94,7 +94,8 @@ pub struct Stream {
     replayed: usize,
     node: Node,
     pages: Pages,
-    _slot: Slot,
+    /// A live query gives it up before it starts again.
+    slot: Option<Slot>,
     _memory: Reservation,
 }
 
@@ -165,7 +166,7 @@ impl Streams {
         self.open_with(tenant, request, true).await
     }
 
-    /// A live query needs no order across shards, and its time would wait for those that are read last.
+    /// A live query is not `is_ordered`: it merges the shards itself.
     async fn open_with(
         &self,
         tenant: TenantId,
@@ -229,7 +230,7 @@ impl Streams {
             replayed: 0,
             node: self.node.clone(),
             pages: self.pages.clone(),
-            _slot: slot,
+            slot: Some(slot),
             _memory: memory,
         })
     }
@@ -330,8 +331,9 @@ impl Stream {
                         .wanted
                         .select(&self.engine, shard, from..to, blocks)
                         .await?;
-                    // A client that resumes must not have to read the lake for all its shards again.
-                    let is_costly = self.cursors.len() > 1 && self.history.has_finished(shard);
+                    // A client that resumes must not have to read the same files again.
+                    let is_costly = self.history.is_reading(shard)
+                        || self.cursors.len() > 1 && self.history.has_finished(shard);
                     if found.is_empty() && !is_costly && to.0 - self.at(shard).0 < PASSED_OVER_MAX {
                         continue;
                     }

@@ -1,44 +1,43 @@
 //! A live query: a subscription without a rate limit whose events are aggregated into windows on
 //! this node.
 //!
-//! Windows follow event time: the newest event that was read, less the lateness, but never ahead of
-//! the wall clock, so an event from tomorrow closes nothing. Time waits for shards that still read
-//! their backlog. When no event arrives for a window's length plus the lateness, the windows that
-//! have ended close.
+//! Windows follow [event time](time). When no event arrives for a window's length plus the lateness,
+//! the windows that have ended close too.
 //!
 //! Every update has a token, from which any node computes the open windows again. Each window is
 //! delivered once, with all its events. After a deletion the query resumes from its own token, so that
 //! no window contains deleted events. It does the same when the tenant's shards change.
 
+mod merge;
 mod place;
+mod queue;
 mod start;
-mod steps;
+mod time;
 
-use std::collections::{BTreeMap, VecDeque};
-use std::pin::Pin;
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::array::{AsArray as _, RecordBatch};
 use arrow::datatypes::{SchemaRef, TimestampMicrosecondType};
 use futures::StreamExt as _;
-use futures::stream::{BoxStream, Stream as FuturesStream};
+use futures::stream::BoxStream;
 use parking_lot::Mutex;
-use tokio::time::{Instant, Interval};
+use tokio::time::Instant;
 use watershed_actors::now_us;
 use watershed_memory::Reservation;
-use watershed_query::{Engine, Windows};
-use watershed_schema::{Column, Row, Seq, ShardId, Value, proto};
+use watershed_query::Windows;
+use watershed_schema::{TenantId, proto};
 
 use crate::error::StreamError;
 use crate::interruptions::Source;
-use crate::matching::Found;
-use crate::{PASSED_OVER_MAX, Streams, Tokens};
-use place::ResumePoints;
-use start::Origin;
+use crate::token::LivePlace;
+use crate::{PASSED_OVER_MAX, Streams};
+use merge::{Merge, Merged, Stop};
+use queue::Event;
 
-/// The time between checks of the wall clock.
-const TICK: Duration = Duration::from_millis(100);
+/// A query that reads for so long without another update sends a new token.
+const READING_MAX: Duration = Duration::from_secs(1);
 
 /// The request for a live query.
 #[derive(Clone)]
@@ -65,51 +64,25 @@ pub struct LiveUpdate {
 
 /// A live query that runs.
 pub struct Live {
-    steps: Pin<Box<dyn FuturesStream<Item = Result<Progress, StreamError>> + Send>>,
+    streams: Streams,
+    tenant: TenantId,
+    request: LiveRequest,
+    query_hash: u64,
+    merge: Box<Merge>,
     /// Shared with one step at a time on the query threads.
     windows: Arc<Mutex<Windows>>,
-    engine: Engine,
-    every: Duration,
-    lateness_us: i64,
-    time: EventTime,
-    ticks: Interval,
     /// When an event came last.
     came: Instant,
-    /// When the last update was returned. The wait for the client is not idle time.
-    paused_at: Instant,
-    lost: u64,
-    places: ResumePoints,
-    /// Whether it reads again what was read before: until then no window closes.
-    is_resuming: bool,
-    tokens: Tokens,
-    query_hash: u64,
+    /// The time up to which windows close once the tails are reached, unless an event comes first.
+    idle_until_us: Option<i64>,
+    /// The end of the windows that had closed before a deletion; they close as soon as they are read again.
+    reclose_us: Option<i64>,
     /// Late and lost events, and positions, at the last message.
     reported: (u64, u64),
     reported_positions: u64,
-    /// Windows that have closed and are not sent yet.
+    /// Windows that have closed and are not sent yet. No event is added meanwhile.
     closed: VecDeque<RecordBatch>,
     closed_memory: Reservation,
-    origin: Box<Origin>,
-    /// The end of the windows that had closed before a deletion; they close as soon as they are read again.
-    reclose_us: Option<i64>,
-}
-
-/// A step, and the shards that still read their backlog.
-struct Progress {
-    shard: ShardId,
-    found: Vec<Found>,
-    /// Positions that are not delivered.
-    lost: std::ops::Range<Seq>,
-    /// The position after the step.
-    to: Seq,
-    behind: Vec<ShardId>,
-}
-
-/// The progress of event time.
-#[derive(Debug, Default)]
-struct EventTime {
-    newest: BTreeMap<ShardId, i64>,
-    behind: Vec<ShardId>,
 }
 
 fn micros(duration: Duration) -> i64 {
@@ -136,14 +109,15 @@ impl Live {
                 .as_primitive::<TimestampMicrosecondType>()
                 .value(0)
         };
-        let closed_us = self
-            .closed
-            .front()
-            .map_or(self.windows.lock().closed_us(), start_us);
-        let place = self
-            .places
-            .token(closed_us, self.windows.lock().late(), self.lost);
-        self.tokens.write_live(&place, self.query_hash)
+        let windows = self.windows.lock();
+        let closed_us = self.closed.front().map_or(windows.returned_us(), start_us);
+        let place = LivePlace {
+            closed_us,
+            late: windows.late(),
+            lost: self.merge.lost(),
+            shards: self.merge.places(closed_us),
+        };
+        self.streams.tokens.write_live(&place, self.query_hash)
     }
 
     /// The updates. The last item is an error.
@@ -152,172 +126,102 @@ impl Live {
     }
 
     async fn rows(&mut self) -> Result<LiveUpdate, StreamError> {
-        self.came += self.paused_at.elapsed();
-        self.wait_for_news().await?;
-        while !self.closed.is_empty() && self.origin.is_erased().await? {
-            Box::pin(self.start_again()).await?;
-            self.wait_for_news().await?;
+        while let Err(stop) = self.wait_for_news().await {
+            match stop {
+                Stop::Outdated => Box::pin(self.start_again()).await?,
+                Stop::Failed(error) => return Err(error),
+            }
         }
         // One window per update, so that a client can resume after any window.
         let rows = Vec::from_iter(self.closed.pop_front());
-        self.closed_memory
-            .shrink(rows.iter().map(RecordBatch::get_array_memory_size).sum());
-        let late = self.windows.lock().late();
-        self.paused_at = Instant::now();
+        self.closed_memory.shrink(bytes_of(&rows));
+        let (late, lost) = self.counts();
+        (self.reported, self.reported_positions) = ((late, lost), self.merge.positions());
         Ok(LiveUpdate {
             rows,
             late,
-            lost: self.lost,
+            lost,
             token: self.token(),
         })
     }
 
-    /// Reads until a window closes or a counter changes.
-    async fn wait_for_news(&mut self) -> Result<(), StreamError> {
+    fn counts(&self) -> (u64, u64) {
+        (self.windows.lock().late(), self.merge.lost())
+    }
+
+    /// Reads until a window closes, a counter changes, or a new token is due.
+    async fn wait_for_news(&mut self) -> Result<(), Stop> {
+        let mut reading_since = Instant::now();
         while self.closed.is_empty() {
-            let closed = tokio::select! {
-                step = self.steps.next() => if let Some(step) = step {
-                    self.folded(step?).await?
-                } else {
-                    Box::pin(self.start_again()).await?;
-                    continue;
-                },
-                _ = self.ticks.tick() => self.ticked().await?,
-            };
-            let (late, lost) = (self.windows.lock().late(), self.lost);
-            let positions = self.places.positions();
-            if !closed.is_empty()
-                || self.reported != (late, lost)
-                || positions - self.reported_positions >= PASSED_OVER_MAX
-            {
-                (self.reported, self.reported_positions) = ((late, lost), positions);
-                self.closed
-                    .extend(closed.into_iter().filter(|window| window.num_rows() > 0));
-                self.closed_memory.force_grow(
-                    self.closed
-                        .iter()
-                        .map(RecordBatch::get_array_memory_size)
-                        .sum(),
-                );
-                break;
+            if self.windows.lock().has_closed() {
+                self.compute_closed().await?;
+                continue;
+            }
+            let passed = self.merge.positions() - self.reported_positions;
+            let is_slow = passed > 0 && reading_since.elapsed() >= READING_MAX;
+            if self.counts() != self.reported || passed >= PASSED_OVER_MAX || is_slow {
+                return Ok(());
+            }
+            match self.merge.step().await? {
+                Merged::Events(events) if events.is_empty() => {}
+                Merged::Events(events) => self.add(events).await?,
+                Merged::Close(until_us) => self.close(until_us),
+                Merged::Tail => {
+                    self.rest().await?;
+                    reading_since = Instant::now();
+                }
             }
         }
+        self.merge.check_erasures().await
+    }
+
+    async fn add(&mut self, events: Vec<Event>) -> Result<(), StreamError> {
+        (self.came, self.idle_until_us) = (Instant::now(), None);
+        let windows = Arc::clone(&self.windows);
+        let add = async move {
+            let rows = (events.iter()).map(|one| (one.shard, one.seq, one.batch.row(one.row)));
+            windows.lock().add(rows)
+        };
+        Ok(self.streams.engine.run_stream_step(add).await?)
+    }
+
+    /// At the tails: closes the windows for which no event comes, or waits.
+    async fn rest(&mut self) -> Result<(), Stop> {
+        if let Some(until_us) = self.idle_until_us.take().max(self.reclose_us.take()) {
+            self.close(until_us);
+            return Ok(());
+        }
+        let Some(ends_us) = self.windows.lock().ends_us() else {
+            return self.merge.wait(Duration::MAX).await;
+        };
+        let (now_us, quiet) = (now_us(), self.request.every + self.request.lateness);
+        let left_us = ends_us.start().saturating_sub(now_us).max(0);
+        let left = Duration::from_micros(left_us.cast_unsigned());
+        let left = left.max(quiet.saturating_sub(self.came.elapsed()));
+        if !left.is_zero() {
+            return self.merge.wait(left).await;
+        }
+        // The silence may be that of a shard which elects a leader.
+        self.idle_until_us = Some(now_us.min(*ends_us.end()));
+        self.merge.complete().await
+    }
+
+    fn close(&mut self, until_us: i64) {
+        self.merge.time.close(until_us);
+        self.windows.lock().close(until_us);
+    }
+
+    async fn compute_closed(&mut self) -> Result<(), StreamError> {
+        let windows = Arc::clone(&self.windows);
+        let compute = async move { windows.lock().take_closed() };
+        let mut closed = self.streams.engine.run_stream_step(compute).await?;
+        closed.retain(|window| window.num_rows() > 0);
+        self.closed_memory.force_grow(bytes_of(&closed));
+        self.closed = closed.into();
         Ok(())
     }
-
-    async fn folded(
-        &mut self,
-        Progress {
-            shard,
-            mut found,
-            lost,
-            to,
-            behind,
-        }: Progress,
-    ) -> Result<Vec<RecordBatch>, StreamError> {
-        self.lost += self.places.lost(shard, lost);
-        self.is_resuming &= !behind.is_empty();
-        self.time.behind = behind;
-        for one in &mut found {
-            self.came = Instant::now();
-            let mut counts = Vec::new();
-            for (_, seq, row) in one.rows(shard) {
-                let at = time_of(&row);
-                self.time.saw(shard, at);
-                counts.push(self.places.saw(shard, seq, at));
-            }
-            let mut counts = counts.into_iter();
-            one.wanted.retain(|_| counts.next() == Some(true));
-        }
-        if !found.is_empty() {
-            let windows = Arc::clone(&self.windows);
-            let add = async move {
-                found
-                    .iter()
-                    .try_for_each(|one| windows.lock().add(one.rows(shard)))
-            };
-            self.engine.run_stream_step(add).await?;
-        }
-        self.places.read(shard, to);
-        self.close_by_events().await
-    }
-
-    async fn ticked(&mut self) -> Result<Vec<RecordBatch>, StreamError> {
-        if let Some(until_us) = self.reclose_us.take_if(|_| !self.is_resuming) {
-            return self.close(until_us).await;
-        }
-        let is_idle = self.time.behind.is_empty()
-            && self.came.elapsed()
-                >= self.every + Duration::from_micros(self.lateness_us.cast_unsigned());
-        let end_us = self.windows.lock().end_us();
-        match end_us {
-            Some(end) if is_idle => self.close(end.min(now_us())).await,
-            _ => self.close_by_events().await,
-        }
-    }
-
-    async fn close_by_events(&mut self) -> Result<Vec<RecordBatch>, StreamError> {
-        let Some(newest) = self.time.newest().filter(|_| !self.is_resuming) else {
-            return Ok(Vec::new());
-        };
-        self.close(newest.min(now_us()).saturating_sub(self.lateness_us))
-            .await
-    }
-
-    async fn close(&mut self, until_us: i64) -> Result<Vec<RecordBatch>, StreamError> {
-        let windows = Arc::clone(&self.windows);
-        let is_due = windows.lock().has_due(until_us);
-        let close = async move { windows.lock().close(until_us) };
-        Ok(if is_due {
-            self.engine.run_stream_step(close).await?
-        } else {
-            close.await?
-        })
-    }
 }
 
-impl EventTime {
-    fn saw(&mut self, shard: ShardId, at: i64) {
-        let newest = self.newest.entry(shard).or_insert(at);
-        *newest = at.max(*newest);
-    }
-
-    /// Of all shards, or of that which is furthest behind.
-    fn newest(&self) -> Option<i64> {
-        let behind = self
-            .behind
-            .iter()
-            .map(|shard| self.newest.get(shard).copied());
-        let all = self.newest.values().max().copied();
-        behind.chain([all]).min().flatten()
-    }
-}
-
-/// Every event has a time: the batch was checked when it was born.
-fn time_of(row: &Row<'_>) -> i64 {
-    row.get(Column::Timestamp)
-        .ok()
-        .flatten()
-        .and_then(Value::as_int)
-        .unwrap_or(i64::MIN)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn time_waits_for_who_is_behind() {
-        let mut time = EventTime {
-            newest: BTreeMap::new(),
-            behind: vec![ShardId(1)],
-        };
-        assert_eq!(time.newest(), None, "nothing is known");
-        time.newest.insert(ShardId(0), 100);
-        assert_eq!(time.newest(), None, "shard 1 has not begun");
-        time.newest.insert(ShardId(1), 40);
-        assert_eq!(time.newest(), Some(40));
-        time.behind.clear();
-        assert_eq!(time.newest(), Some(100));
-    }
+fn bytes_of(windows: &[RecordBatch]) -> usize {
+    windows.iter().map(RecordBatch::get_array_memory_size).sum()
 }

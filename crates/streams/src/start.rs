@@ -132,7 +132,7 @@ async fn start_of(shard: &ShardHandle, generation: u64) -> Result<Cursor, ReadEr
 }
 
 /// A token from the future belongs to another history of this shard. This replica may be behind the one that gave it.
-async fn within(shard: &ShardHandle, next: Seq) -> Result<Seq, StreamError> {
+pub(super) async fn within(shard: &ShardHandle, next: Seq) -> Result<Seq, StreamError> {
     let here = shard.positions().tail();
     let tail = if next <= here {
         here

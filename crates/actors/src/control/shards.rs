@@ -10,18 +10,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures::future::{join_all, try_join_all};
+use bytes::Bytes;
+use futures::future::{join, join_all, try_join_all};
 use tokio::sync::watch;
 use watershed_cluster::{ControlView, Period, Routing};
 use watershed_schema::limits::SHARDS_MAX;
-use watershed_schema::{EventBatch, GroupId, ShardId};
+use watershed_schema::{EventBatch, GroupId, ShardId, TenantId};
 
-use crate::Permit;
+use crate::common::appending::Appending;
 use crate::control::ControlHandle;
 use crate::shard::ShardHandle;
 use crate::shard::opening::Opening;
-use crate::shard::replica::{AppendError, Appended, Piece, ReadError};
+use crate::shard::replica::{APPEND_DEADLINE, AppendError, Appended, Piece, ReadError};
 use crate::shard::route::Route;
+use crate::{Method, Permit};
 use split::{owners, split};
 
 const READY_AGAIN: Duration = Duration::from_millis(100);
@@ -92,6 +94,21 @@ impl Shards {
         }
     }
 
+    pub(crate) fn appending(&self) -> &Appending {
+        self.0.control.route().local.appending()
+    }
+
+    /// Waits for the tenant's requests that any node is appending. Those of a failed node come again as new ones.
+    pub(crate) async fn finish_appends(&self, tenant: &TenantId) {
+        let (route, view) = (self.0.control.route(), self.0.control.view());
+        let body = Bytes::copy_from_slice(tenant.as_str().as_bytes());
+        let others = view.current_nodes().map(|(id, _)| id);
+        let others = Vec::from_iter(others.filter(|id| *id != route.me && route.is_reachable(*id)));
+        let ask = |id| route.request_node(id, Method::FinishAppends, body.clone(), APPEND_DEADLINE);
+        let others = join_all(others.into_iter().map(ask));
+        join(self.appending().finished(tenant), others).await;
+    }
+
     pub(crate) async fn append(
         &self,
         batch: EventBatch,
@@ -117,7 +134,10 @@ impl Shards {
         let history = routing.history(batch.tenant());
         let now = &history[history.len() - 1].layout;
         let known = self.known_elsewhere(&history, &batch).await?;
-        let append = async |(shard, batch): (ShardId, Arc<EventBatch>)| {
+        let append = async |(part, (shard, batch)): (usize, (ShardId, Arc<EventBatch>))| {
+            if part > 0 {
+                watershed_supervision::hold("shards::before_later_parts").await;
+            }
             let piece = Piece {
                 batch: Arc::clone(&batch),
                 generation,
@@ -130,7 +150,8 @@ impl Shards {
                 done => done,
             }
         };
-        let done = combine(join_all(split(now, batch, &known).into_iter().map(append)).await)?;
+        let parts = split(now, batch, &known).into_iter().enumerate();
+        let done = combine(join_all(parts.map(append)).await)?;
         let sum = |field: fn(&Appended) -> u64| done.iter().map(field).sum::<u64>();
         Ok(Appended {
             events: sum(|one| one.events),

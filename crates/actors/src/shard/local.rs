@@ -8,6 +8,7 @@ use watershed_cluster::Group;
 use watershed_schema::{GroupId, NodeId, ShardId};
 use watershed_usage::{Meter, MeterId};
 
+use crate::common::appending::Appending;
 use crate::common::rates::Rates;
 use crate::shard::replica::Replica;
 use crate::{Backlog, Budget};
@@ -21,6 +22,7 @@ struct Inner {
     budget: Budget,
     backlog: Backlog,
     rates: Rates,
+    appending: Appending,
     meter: Meter,
     open: RwLock<Open>,
 }
@@ -39,6 +41,7 @@ impl Local {
             budget,
             backlog,
             rates: Rates::new(),
+            appending: Appending::default(),
             meter: Meter::new(MeterId::drawn(uuid::Uuid::now_v7().as_u64_pair().1)),
             open: RwLock::default(),
         }))
@@ -58,6 +61,10 @@ impl Local {
 
     pub(crate) fn rates(&self) -> &Rates {
         &self.0.rates
+    }
+
+    pub(crate) fn appending(&self) -> &Appending {
+        &self.0.appending
     }
 
     pub(crate) fn meter(&self) -> &Meter {

@@ -57,6 +57,8 @@ pub enum Method {
     Usage = 64,
     /// Apply all that the control group has decided; no body. Releases up to 0.1.3 refuse it.
     CatchUp = 65,
+    /// Wait for the requests that the node is appending; the body is their tenant. Releases up to 0.1.3 refuse it.
+    FinishAppends = 66,
 }
 
 impl Method {
@@ -86,6 +88,7 @@ impl Method {
                 Self::Fence,
                 Self::Usage,
                 Self::CatchUp,
+                Self::FinishAppends,
             ])
             .find(|method| *method as u8 == number)
     }

@@ -15,6 +15,9 @@ use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
 use super::compile::{LiveQuery, evaluated, internal};
 use crate::QueryError;
 
+/// A window itself, with the first allocations of its lists.
+const EMPTY_BYTES: usize = 384;
+
 /// State of a window.
 pub(super) struct Window {
     /// Groups in the order they came.
@@ -51,8 +54,9 @@ impl Window {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        let folded: usize = self.accumulators.iter().map(|one| one.size()).sum();
-        folded + self.key_bytes
+        let folded = self.accumulators.iter();
+        let folded: usize = folded.map(|one| size_of_val(&**one) + one.size()).sum();
+        EMPTY_BYTES + folded + self.key_bytes
     }
 
     /// Folds rows of this window.

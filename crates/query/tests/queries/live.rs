@@ -129,6 +129,15 @@ async fn after_the_fact(
     )
 }
 
+fn close(windows: &mut Windows, until_us: i64) -> Vec<RecordBatch> {
+    windows.close(until_us);
+    let mut rows = Vec::new();
+    while windows.has_closed() {
+        rows.extend(windows.take_closed().expect("computes"));
+    }
+    rows
+}
+
 #[tokio::test]
 async fn rows_are_those_of_the_same_sql_after_the_fact() {
     let cases = [
@@ -173,7 +182,7 @@ async fn rows_are_those_of_the_same_sql_after_the_fact() {
                 add(&mut windows, &events, at..to).unwrap_or_else(|error| panic!("{sql}: {error}"));
                 at = to;
             }
-            let rows = windows.close(BEGIN_US + 120 * SECOND_US).expect("closes");
+            let rows = close(&mut windows, BEGIN_US + 120 * SECOND_US);
             assert_eq!(
                 texts(&rows),
                 after_the_fact(&events, selected, rest, every).await,
@@ -190,7 +199,7 @@ async fn functions_of_ours_are_there_too() {
     let sql = "SELECT json_get(properties, 'plan') AS plan, count(*) FROM events GROUP BY 1";
     let mut windows = windows(sql, 60 * SECOND_US).await;
     add(&mut windows, &events, 0..500).expect("adds");
-    let rows = windows.close(BEGIN_US + 120 * SECOND_US).expect("closes");
+    let rows = close(&mut windows, BEGIN_US + 120 * SECOND_US);
     let mut counts: BTreeMap<String, i64> = BTreeMap::new();
     for batch in &rows {
         let (plans, numbers) = (batch.column(2).as_string::<i32>(), batch.column(3));
@@ -229,12 +238,15 @@ async fn a_window_is_sent_once_and_late_events_are_counted() {
     .await;
     add(&mut windows, &events, 0..3).expect("adds");
     assert_eq!(
-        windows.close(BEGIN_US + 999_999).expect("closes").len(),
+        close(&mut windows, BEGIN_US + 999_999).len(),
         0,
         "it is not over"
     );
-    assert_eq!(windows.end_us(), Some(BEGIN_US + 2 * SECOND_US));
-    let first = windows.close(BEGIN_US + SECOND_US).expect("closes");
+    assert_eq!(
+        windows.ends_us().map(|ends| *ends.end()),
+        Some(BEGIN_US + 2 * SECOND_US)
+    );
+    let first = close(&mut windows, BEGIN_US + SECOND_US);
     let rows = concat_batches(&windows.schema(), &first).expect("one schema");
     assert_eq!(
         rows.column(0)
@@ -257,16 +269,16 @@ async fn a_window_is_sent_once_and_late_events_are_counted() {
     add(&mut windows, &events, 3..5).expect("adds");
     assert_eq!(windows.late(), 1);
     assert_eq!(
-        windows.close(BEGIN_US).expect("closes").len(),
+        close(&mut windows, BEGIN_US).len(),
         0,
         "time does not go back"
     );
-    let second = texts(&windows.close(BEGIN_US + 5 * SECOND_US).expect("closes"));
+    let second = texts(&close(&mut windows, BEGIN_US + 5 * SECOND_US));
     assert!(
         second.len() == 1 && second[0].ends_with("|2|c"),
         "{second:?}"
     );
-    assert_eq!(windows.end_us(), None);
+    assert_eq!(windows.ends_us().map(|ends| *ends.end()), None);
 }
 
 #[tokio::test]
@@ -280,10 +292,6 @@ async fn limits_are_named() {
     };
     let all = LiveLimits::default();
     for (limits, named) in [
-        (
-            LiveLimits { windows: 10, ..all },
-            "more than 10 windows open",
-        ),
         (
             LiveLimits { groups: 100, ..all },
             "more than 100 groups open",

@@ -12,7 +12,7 @@ use watershed_schema::proto::{
     JoinNode, PeerAnswer, PeerAppend, PeerFence, PeerMaintenance, PeerMerge, PeerPositions,
     PeerPropose, PeerRefusal, PeerScan, PeerTail, PeerTransfer, PeerVoters,
 };
-use watershed_schema::{EntryKind, EventBatch, GroupId, NodeId, Seq};
+use watershed_schema::{EntryKind, EventBatch, GroupId, NodeId, Seq, TenantId};
 use watershed_supervision::boxed;
 use watershed_usage::{Day, MeterId};
 
@@ -88,6 +88,7 @@ impl Gateway {
             Method::DeadLetters => self.dead_letters(group).await,
             Method::Usage => self.usage(body),
             Method::CatchUp => self.catch_up(group).await,
+            Method::FinishAppends => self.finish_appends(&body).await,
             Method::RecentIds => self.recent_ids(group).await,
             // The controller gives no work to a node that reports no replicas.
             Method::Replicas if self.local.is_stopping() => Ok(PeerAnswer::default()),
@@ -102,6 +103,12 @@ impl Gateway {
     async fn catch_up(&self, group: GroupId) -> Result<PeerAnswer, PeerRefusal> {
         let control = self.control().ok_or_else(|| absent(group))?;
         control.fresh().await.map_err(of_group)?;
+        Ok(PeerAnswer::default())
+    }
+
+    async fn finish_appends(&self, tenant: &[u8]) -> Result<PeerAnswer, PeerRefusal> {
+        let tenant = TenantId::new(&String::from_utf8_lossy(tenant)).map_err(invalid)?;
+        self.local.appending().finished(&tenant).await;
         Ok(PeerAnswer::default())
     }
 
