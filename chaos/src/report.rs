@@ -32,6 +32,8 @@ pub struct Counts {
     pub reroutings: u64,
     /// The number of times that subscriptions resumed from a token.
     pub resumed: u64,
+    /// Those after an absence that was longer than the hot tier.
+    pub resumed_from_lake: u64,
     /// Queries that were answered during the load.
     pub queries: u64,
     /// Longest time without an acknowledgement, milliseconds, by tenant.
@@ -148,6 +150,7 @@ impl Report {
             sent_again,
             reroutings,
             resumed,
+            resumed_from_lake,
             queries,
             longest_silence_ms,
         } = counts;
@@ -158,7 +161,7 @@ impl Report {
             "{sent} events sent: {acknowledged} acknowledged, {unknown} unknown; {attempts_failed} attempts failed"
         ));
         line(format!(
-            "{sent_again} batches sent again, {reroutings} changes of the routing, {resumed} subscriptions resumed, {queries} queries during the load"
+            "{sent_again} batches sent again, {reroutings} changes of the routing, {resumed} subscriptions resumed ({resumed_from_lake} from the lake), {queries} queries during the load"
         ));
         line(format!(
             "{} faults; longest time without an acknowledgement, ms: {longest_silence_ms:?}",

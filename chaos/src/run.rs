@@ -170,6 +170,7 @@ impl Run<'_> {
             Counts {
                 queries,
                 resumed,
+                resumed_from_lake: subscribers.iter().map(|it| it.resumed_from_lake()).sum(),
                 ..Counts::default()
             },
         ))
@@ -249,7 +250,10 @@ impl Run<'_> {
         let batches = shared.history.all();
         let findings = checker::check(&batches, reads);
         let Counts {
-            queries, resumed, ..
+            queries,
+            resumed,
+            resumed_from_lake,
+            ..
         } = counts;
         let (attempts_failed, sent_again) = (shared.refused(), shared.resent());
         let readers: BTreeSet<&String> = reads.iter().map(|read| &read.reader).collect();
@@ -266,6 +270,7 @@ impl Run<'_> {
             counts: Counts {
                 queries,
                 resumed,
+                resumed_from_lake,
                 attempts_failed,
                 sent_again,
                 reroutings: shared.reroutings(),

@@ -98,7 +98,7 @@ pub async fn writable(shared: &Shared, workload: &mut Workload) -> anyhow::Resul
     .await
 }
 
-/// Every node and the subscription have seen as many events, and that stays so.
+/// Every node, the subscription and any live query have seen as many events, and that stays so.
 ///
 /// # Errors
 /// Lists the count of each reader.
@@ -108,6 +108,7 @@ pub async fn quiet(cluster: &Arc<Cluster>, workload: &Workload) -> anyhow::Resul
         let mut now = Vec::new();
         for followed in workload.subscribers() {
             let mut counts = vec![followed.count()];
+            counts.extend(followed.live_count());
             for endpoint in cluster.endpoints() {
                 let count = sql::count(&endpoint, followed.tenant(), "").await;
                 counts.push(count.map_err(|error| anyhow!("{endpoint}: {error:#}"))?);
@@ -122,7 +123,7 @@ pub async fn quiet(cluster: &Arc<Cluster>, workload: &Workload) -> anyhow::Resul
         if agree && is_still {
             Ok(())
         } else {
-            Err(anyhow!("subscription and nodes have seen {now:?}"))
+            Err(anyhow!("streams and nodes have seen {now:?}"))
         }
     })
     .await

@@ -1,6 +1,7 @@
 //! The load: senders of all tenants, a subscriber for each, and a reader that looks while things break.
 
 mod eraser;
+mod live;
 pub(crate) mod otlp;
 mod probe;
 mod reader;
@@ -131,8 +132,16 @@ impl Workload {
             following.spawn(subscriber::follow(
                 Arc::clone(&followed),
                 place,
+                load.deletes,
                 Arc::clone(shared),
             ));
+            if load.reroutes {
+                following.spawn(live::follow(
+                    Arc::clone(&followed),
+                    place,
+                    Arc::clone(shared),
+                ));
+            }
             subscribers.push(followed);
         }
         if load.deletes {

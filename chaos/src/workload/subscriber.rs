@@ -19,6 +19,7 @@ const STREAM: u64 = 2 << 8;
 /// A node that has nothing for so long is left: it may be frozen or cut off.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 const CONNECT_DEADLINE: Duration = Duration::from_secs(2);
+const ABSENCE_MAX: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// The events that a subscription received.
@@ -37,6 +38,8 @@ struct State {
     /// Errors that are no lost connection, and how often each came.
     errors: BTreeMap<String, u64>,
     resumed: u64,
+    resumed_from_lake: u64,
+    live_count: Option<usize>,
 }
 
 impl Followed {
@@ -67,6 +70,22 @@ impl Followed {
     #[must_use]
     pub fn resumed(&self) -> u64 {
         self.state().resumed
+    }
+
+    /// The number of times that it stayed away until its position had left the hot tier.
+    #[must_use]
+    pub fn resumed_from_lake(&self) -> u64 {
+        self.state().resumed_from_lake
+    }
+
+    /// The events in the windows of the tenant's live query and the late ones, if it has one.
+    #[must_use]
+    pub fn live_count(&self) -> Option<usize> {
+        self.state().live_count
+    }
+
+    pub(super) fn set_live_count(&self, count: usize) {
+        self.state().live_count = Some(count);
     }
 
     /// Unexpected errors and gaps that the server reported.
@@ -121,13 +140,18 @@ impl Followed {
         state.token = Some(item.resume_token);
     }
 
-    fn complain(&self, error: &watershed_client::Error) {
-        *self.state().errors.entry(error.to_string()).or_default() += 1;
+    pub(super) fn complain(&self, error: String) {
+        *self.state().errors.entry(error).or_default() += 1;
     }
 }
 
-/// Follows until the run is over.
-pub(super) async fn follow(followed: Arc<Followed>, number: u64, shared: Arc<Shared>) {
+/// Follows until the run is over. It can stay away for longer than the hot tier if the logs `are_trimmed`.
+pub(super) async fn follow(
+    followed: Arc<Followed>,
+    number: u64,
+    are_trimmed: bool,
+    shared: Arc<Shared>,
+) {
     let mut random = Random::new(shared.seed, STREAM + number);
     while !shared.all_stop.load(Ordering::Relaxed) {
         let endpoint = &shared.endpoints[random.place(shared.endpoints.len())];
@@ -138,8 +162,29 @@ pub(super) async fn follow(followed: Arc<Followed>, number: u64, shared: Arc<Sha
                 .with_tenant(&followed.tenant)
                 .expect("invariant: a tenant's name is ASCII");
             follow_one(&followed, &client, leaves).await;
+            if are_trimmed && random.once_in(3) {
+                timeout(ABSENCE_MAX, stay_away(&followed, &client, &shared))
+                    .await
+                    .ok();
+            }
         }
         sleep(PAUSE).await;
+    }
+}
+
+/// Waits until the event after its last one has left the hot tier, or the load ends.
+async fn stay_away(followed: &Followed, client: &Client, shared: &Shared) {
+    let last = followed.state().rows.last().map(|row| (row.shard, row.seq));
+    while let Some((shard, seq)) = last.filter(|_| !shared.senders_stop.load(Ordering::Relaxed)) {
+        let shards = client.status().await.unwrap_or_default().shards;
+        if shards
+            .iter()
+            .any(|it| it.shard == shard && it.trimmed_seq > seq + 1)
+        {
+            followed.state().resumed_from_lake += 1;
+            return;
+        }
+        sleep(5 * PAUSE).await;
     }
 }
 
@@ -148,7 +193,7 @@ async fn follow_one(followed: &Followed, client: &Client, leaves: Instant) {
     while Instant::now() < leaves {
         match timeout(SILENCE_MAX, stream.next()).await {
             Ok(Some(Ok(item))) => followed.take(item),
-            Ok(Some(Err(error))) => return followed.complain(&error),
+            Ok(Some(Err(error))) => return followed.complain(error.to_string()),
             Ok(None) | Err(_) => return,
         }
     }
