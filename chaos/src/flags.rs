@@ -57,6 +57,9 @@ pub(crate) struct Flags {
     /// Grow to 16 shards and spread tenants during the load.
     #[arg(long)]
     reroute: bool,
+    /// Let subscribers stay away until the logs are trimmed, and run a live query for each tenant.
+    #[arg(long, requires = "deletions")]
+    absences: bool,
     /// Keep the lake in an S3 server that is slow and fails, and spread the events over months.
     #[arg(long)]
     bucket: bool,
@@ -195,6 +198,7 @@ impl Flags {
                 give_up_once_in: 4,
                 deletes: self.deletions,
                 reroutes: self.reroute,
+                has_absences: self.absences,
             },
             plan: day.map_or_else(|| plan(seed, &bounds), |_| Vec::new()),
             day,

@@ -205,6 +205,7 @@ fn scenario(proof: &Proof, is_broken: bool, run: String, tools: &Tools) -> Scena
             run,
         },
         load: Load {
+            has_absences: false,
             tenants: ["acme", "globex"].map(str::to_owned).to_vec(),
             senders: 2,
             rate: 300,

@@ -41,6 +41,8 @@ pub struct Load {
     pub deletes: bool,
     /// Whether shards are added and tenants spread every few seconds.
     pub reroutes: bool,
+    /// Whether subscribers stay away for longer than the hot tier, and each tenant has a live query.
+    pub has_absences: bool,
 }
 
 /// Events of a batch.
@@ -132,10 +134,10 @@ impl Workload {
             following.spawn(subscriber::follow(
                 Arc::clone(&followed),
                 place,
-                load.deletes,
+                load.has_absences,
                 Arc::clone(shared),
             ));
-            if load.reroutes {
+            if load.has_absences {
                 following.spawn(live::follow(
                     Arc::clone(&followed),
                     place,

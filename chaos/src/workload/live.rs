@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use arrow::array::AsArray as _;
@@ -30,7 +31,9 @@ pub(super) async fn follow(followed: Arc<Followed>, number: u64, shared: Arc<Sha
     let mut windows = Windows {
         followed,
         query: LiveQuery {
-            lateness: Duration::from_secs(2),
+            // An event is a millisecond after the one before it.
+            every: Duration::from_millis(100),
+            lateness: Duration::from_millis(200),
             start: Start::Earliest,
             ..LiveQuery::new("SELECT span_id, count(*) FROM events GROUP BY span_id")
         },
@@ -39,13 +42,16 @@ pub(super) async fn follow(followed: Arc<Followed>, number: u64, shared: Arc<Sha
     };
     loop {
         let endpoint = &shared.endpoints[random.place(shared.endpoints.len())];
-        let stay = Duration::from_secs(random.between(4, 15));
+        // The last windows close only after their events are read again and a pause has passed.
+        let is_over = shared.senders_stop.load(Ordering::Relaxed);
+        let stay = Duration::from_secs(if is_over { 600 } else { random.between(4, 15) });
         if let Ok(Err(error)) = timeout(stay, windows.read(endpoint)).await
             && !error.is_retryable()
         {
             windows.followed.complain(format!("live query: {error}"));
         }
-        sleep(if random.once_in(4) { stay } else { PAUSE }).await;
+        let stays_away = !is_over && random.once_in(4);
+        sleep(if stays_away { stay } else { PAUSE }).await;
     }
 }
 

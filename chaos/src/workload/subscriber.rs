@@ -145,11 +145,11 @@ impl Followed {
     }
 }
 
-/// Follows until the run is over. It can stay away for longer than the hot tier if the logs `are_trimmed`.
+/// Follows until the run is over.
 pub(super) async fn follow(
     followed: Arc<Followed>,
     number: u64,
-    are_trimmed: bool,
+    stays_away: bool,
     shared: Arc<Shared>,
 ) {
     let mut random = Random::new(shared.seed, STREAM + number);
@@ -162,7 +162,7 @@ pub(super) async fn follow(
                 .with_tenant(&followed.tenant)
                 .expect("invariant: a tenant's name is ASCII");
             follow_one(&followed, &client, leaves).await;
-            if are_trimmed && random.once_in(3) {
+            if stays_away && random.once_in(3) {
                 timeout(ABSENCE_MAX, stay_away(&followed, &client, &shared))
                     .await
                     .ok();

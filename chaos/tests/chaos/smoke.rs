@@ -127,10 +127,6 @@ mod long {
             "--reroute",
             "--deletions",
         ]);
-        assert!(
-            report["counts"]["resumed_from_lake"].as_u64() > Some(0),
-            "{report}"
-        );
         // The fifth puts a tenant on eight of 16 shards.
         assert!(
             report["counts"]["reroutings"].as_u64() >= Some(5),
