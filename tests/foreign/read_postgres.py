@@ -221,12 +221,12 @@ def check_our_dialect(_: Connection) -> None:
         ("encode('a'::bytea, 'base64pad')", "YQ=="),
         ("(timestamp - '2024-02-28')::bigint", 36 * 3600 * 10**6),
         ("to_char(timestamp, '%Y-' || id)", "2024-e"),
-        ("(SELECT sum(http_status) OVER (ORDER BY id) FROM events a JOIN events b USING (id, http_status))", Decimal(200)),
         ("(SELECT max(id || '!') FROM events FULL JOIN (VALUES ('z')) AS b (id) USING (id))", "z!"),
     ]:
         got = value(connection, f"SELECT {sql} FROM events")
         expect_equal((got, type(got)), (expected, type(expected)), sql)
     expect_equal(value(connection, "SELECT properties->%s = %s AND properties->'n' IN (%s) FROM events", ["page", "p1", "7"]), True)
+    expect_equal(value(connection, "SELECT sum(http_status) OVER (ORDER BY id) FROM events a JOIN events b USING (id, http_status)"), Decimal(200))
     rollup = "SELECT x, grouping(x), count(*) FROM (VALUES (10.0), (10.00), (10)) AS t (x) GROUP BY ROLLUP (x) ORDER BY 1"
     expect_equal(connection.execute(rollup).fetchall(), [(10, 0, 3), (None, 1, 3)])
     expect_error(psycopg.Error, "|| of jsonb", value, connection, "SELECT context::jsonb || properties::jsonb ->> 'page' FROM events")

@@ -82,6 +82,7 @@ FORMS = """properties.plan; properties.orderId; properties['plan']; properties->
     cardinality([[1], [2]]); [duration_ms] @> [0.0]; [1, 2, 3][2:http_status]; percentile_cont(duration_ms, 0.5) OVER (); stddev(DISTINCT http_status);
     interval '1.5' hour; regexp_replace(event_name, 'S|Si', '-'); regexp_like(event_name, '^S', 'm'); duration_ms::real IN (12.5);
     (properties::jsonb)['plan']; 'f' < ANY(string_to_array(http_path, '/')); to_char(timestamp, '%Y' || left(id, 1));
+    (SELECT count(*) FROM (SELECT actor_id FROM events EXCEPT ALL SELECT 'u1') AS t) AS n;
     'a'::bytea || 'b'::bytea; event_name::char(3); 86400 * 1000 * 1000; duration_ms / 0; [1, 2, 3][-1]; properties::jsonb->>'items.0.sku'"""
 # Each computed column as a user's name, beside each of two others.
 ALIASES = [
