@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use arrow::array::AsArray as _;
@@ -42,15 +41,13 @@ pub(super) async fn follow(followed: Arc<Followed>, number: u64, shared: Arc<Sha
     };
     loop {
         let endpoint = &shared.endpoints[random.place(shared.endpoints.len())];
-        // The last windows close only after their events are read again and a pause has passed.
-        let is_over = shared.senders_stop.load(Ordering::Relaxed);
-        let stay = Duration::from_secs(if is_over { 600 } else { random.between(4, 15) });
+        let stay = Duration::from_secs(random.between(4, 15));
         if let Ok(Err(error)) = timeout(stay, windows.read(endpoint)).await
             && !error.is_retryable()
         {
             windows.followed.complain(format!("live query: {error}"));
         }
-        let stays_away = !is_over && random.once_in(4);
+        let stays_away = random.once_in(4);
         sleep(if stays_away { stay } else { PAUSE }).await;
     }
 }

@@ -27,6 +27,9 @@ pub struct LiveQuery {
     pub schema: SchemaRef,
     /// Resumes before the first update.
     pub token: Vec<u8>,
+    /// The totals of late and lost events in that token.
+    pub late: u64,
+    pub lost: u64,
     pub updates: BoxStream<'static, Result<LiveUpdate, StreamError>>,
 }
 
@@ -62,7 +65,10 @@ impl Subscriptions {
     pub async fn live(&self, request: LiveRequest) -> Result<LiveQuery, Refusal> {
         let opened = Box::pin(self.streams().live(self.tenant.clone(), request)).await;
         let mut live = opened.map_err(|error| self.refusal(error))?;
+        let (late, lost) = live.counts();
         Ok(LiveQuery {
+            late,
+            lost,
             schema: live.schema(),
             token: live.token(),
             updates: live.updates(self.streams()),

@@ -145,7 +145,8 @@ impl Live {
         })
     }
 
-    fn counts(&self) -> (u64, u64) {
+    /// The totals of late and of lost events.
+    pub fn counts(&self) -> (u64, u64) {
         (self.windows.lock().late(), self.merge.lost())
     }
 

@@ -61,9 +61,11 @@ async fn read(
         client.live(query.clone()).await.expect("succeeds"),
         Vec::new(),
     );
+    let mut late = 0;
     loop {
         let update = next(&mut live).await;
         assert_eq!(update.lost, 0);
+        assert!(std::mem::replace(&mut late, update.late) <= update.late);
         for rows in &update.windows {
             let start_s = rows
                 .column(0)

@@ -44,7 +44,8 @@ pub(super) fn ipc(
     let head = proto::LiveResponse {
         arrow_ipc,
         resume_token,
-        ..proto::LiveResponse::default()
+        late_events: live.late,
+        lost_events: live.lost,
     };
     let mut token = head.resume_token.clone();
     let rest = live.updates.map(move |update| {
