@@ -29,8 +29,10 @@ impl ShardHandle {
         if let Some(generation) = left_at
             && let Ok(end) = self.start_of(generation).await
             && end <= now.trimmed()
-            && let Ok(letters) = self.dead_letters().await
-            && letters.iter().all(|one| one.from_seq_inclusive >= end.0)
+            && let Ok(dead_letters) = self.dead_letters().await
+            && dead_letters
+                .iter()
+                .all(|one| one.from_seq_inclusive >= end.0)
         {
             // The next query loads the table, which then has all changes up to now.
             self.note_lake_change(None, Erased::default());
