@@ -72,16 +72,15 @@ async fn size_limit_deletes_the_oldest_events_of_any_shard() {
         let exporter = Exporter::connect(&server.grpc).await.with_tenant(tenant);
         exporter.until_taken(large(0)).await;
     }
-    until("three batches expire", async || {
-        stored(&server, "c").await.is_empty()
-    })
-    .await;
-    for (index, tenant) in tenants.into_iter().enumerate() {
-        assert_eq!(
-            stored(&server, tenant).await.is_empty(),
-            index < 3,
-            "{tenant}"
-        );
+    // Each shard applies its part of a round by itself.
+    for tenant in &tenants[..3] {
+        until("the batch expires", async || {
+            stored(&server, tenant).await.is_empty()
+        })
+        .await;
+    }
+    for tenant in &tenants[3..] {
+        assert!(!stored(&server, tenant).await.is_empty(), "{tenant}");
     }
 }
 
