@@ -207,6 +207,7 @@ class Grammar:
             f"SELECT u, {self.pick('a', 'b')}.k, a.n FROM {source} a {join} JOIN {other} b USING (u)",
             f"SELECT * FROM (SELECT u, k FROM {source} t) {self.pick('a', 'z')} {join} JOIN (SELECT u, n FROM {other} t) b USING (u)",
             f"SELECT u, k, n FROM {source} a WHERE {no} EXISTS (SELECT 1 FROM {other} b WHERE {match})",
+            f"SELECT u, k, n FROM {source} a WHERE u IN (SELECT u FROM {other} b {join} JOIN ({self.relation(0)}) c USING (u) WHERE length(u) > b.n)",
             f"SELECT u, k, n FROM {source} a WHERE k {no} IN (SELECT k FROM {other} b)",
             f"SELECT u, k, n FROM {source} a WHERE {no} EXISTS (SELECT 1 FROM {other} b WHERE a.k = upper(b.k) AND a.u < b.u)",
             f"SELECT a.u, b.k, {self.pick('a', 'b', 'c')}.n FROM {source} a {self.pick('', 'LEFT')} JOIN {other} b ON a.u = b.u"

@@ -19,8 +19,9 @@ PATTERNS: dict[str, list[tuple[str, str]]] = {
     "subqueries": [("cases-correlated: ", f"{VALUES}|error: .*refers to the outer query")],
     "outer joins with `USING` or `NATURAL`": [
         (r"(LEFT|RIGHT|FULL) JOIN .* USING \(|NATURAL", f"{VALUES}|error: .*this outer join"),
-        (r"RIGHT JOIN .* USING \(", "type"),
+        (r"cases-using-columns: .*(RIGHT|FULL) JOIN", "type"),
     ],
+    "a column of several tables in a subquery": [(r"(EXISTS|IN) \(SELECT .* JOIN .* USING \(|cases-using-columns: .*EXISTS", "rows|error: .*several tables of a subquery")],
     "times in seconds or milliseconds beside finer ones": [(r"cases-all-years: .* AS finer", "type|rows")],
     "casts in conditions and orders": [(r"cases-rewrites: .*(CAST\(|::INT)", "rows")],
     "times with and without a zone": [(r"cases-time-zones: .*('Asia/Tokyo'| DATE '|ZONE '\+02:00' =)", "rows"), (" HTTP expressions: .*AT TIME ZONE", "rows")],

@@ -222,6 +222,7 @@ def check_our_dialect(_: Connection) -> None:
         ("(timestamp - '2024-02-28')::bigint", 36 * 3600 * 10**6),
         ("to_char(timestamp, '%Y-' || id)", "2024-e"),
         ("(SELECT max(id || '!') FROM events FULL JOIN (VALUES ('z')) AS b (id) USING (id))", "z!"),
+        ("(SELECT sum(http_status) FROM events a JOIN events b USING (id, http_status))", Decimal(200)),
     ]:
         got = value(connection, f"SELECT {sql} FROM events")
         expect_equal((got, type(got)), (expected, type(expected)), sql)

@@ -28,6 +28,7 @@ pub(crate) mod multisets;
 pub(crate) mod named_windows;
 pub(crate) mod offsets;
 pub(crate) mod order_by_position;
+mod outer_names;
 pub(crate) mod regexes;
 pub(crate) mod similar_to;
 pub(crate) mod struct_fields;
@@ -35,10 +36,23 @@ pub(crate) mod top_groups;
 pub(crate) mod unique_keys;
 pub(crate) mod using_columns;
 pub(crate) mod volatile;
-pub(crate) mod wildcards;
+mod wildcards;
 pub(crate) mod window_limits;
 
+use datafusion::common::Result;
+use datafusion::execution::SessionState;
+use datafusion::logical_expr::LogicalPlan;
+use datafusion::sql::parser::Statement;
+
 pub(crate) use watershed_execution::upstream::{aggregate_shortcuts, window_frames};
+
+/// The plan of a statement, with the corrections that need both its text and its plan.
+pub(crate) async fn plan(state: &SessionState, mut statement: Statement) -> Result<LogicalPlan> {
+    let names = outer_names::BareNames::of(&mut statement);
+    let plan = wildcards::plan(state, statement).await?;
+    names.check(&plan)?;
+    Ok(plan)
+}
 
 #[cfg(test)]
 mod tests;

@@ -23,7 +23,7 @@ use crate::optimizer::unused_columns;
 use crate::runtime::threads;
 use crate::scan::events::Events;
 use crate::scan::time_travel::{EVENTS_AT, EventsAt};
-use crate::upstream::wildcards;
+use crate::upstream;
 use crate::usage::{USAGE, UsageFunction};
 use crate::{Engine, QueryError, session};
 
@@ -199,7 +199,7 @@ impl Request {
         state: &SessionState,
         statement: Statement,
     ) -> Result<LogicalPlan, DataFusionError> {
-        let planning = Box::pin(wildcards::plan(state, statement));
+        let planning = Box::pin(upstream::plan(state, statement));
         threads::compute_async(self.is_long(), planning).await
     }
 

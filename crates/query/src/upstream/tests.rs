@@ -52,7 +52,7 @@ async fn run(sql: &str) -> (Result<String>, Result<String>) {
         fill(session, &plain, folder.path()).await.unwrap();
     }
     let state = ours.state();
-    let plan = state.statement_to_plan(guard::check(sql).unwrap()).await;
+    let plan = super::plan(&state, guard::check(sql).unwrap()).await;
     let corrected = async {
         let query = Executable::of(DataFrame::new(state, plan?)).await?;
         text(query.execute()?).await

@@ -1,7 +1,8 @@
 //! Gives a column of an outer `JOIN … USING` the value of the side that has a row.
 //!
 //! DataFusion takes the left table for its name, and for `*` the table that is first in the
-//! alphabet. Both are NULL in the rows that only the other table has.
+//! alphabet. Both are NULL in the rows that only the other table has. In `WHERE` and in a subquery,
+//! it does not find the column of any `USING` by its name alone.
 
 use std::collections::BTreeMap;
 
@@ -10,6 +11,7 @@ use datafusion::sql::sqlparser::ast::{
     ReplaceSelectItem, Select, SelectItem, TableFactor, TableWithJoins,
 };
 
+use super::outer_names::Nesting;
 use crate::QueryError;
 use crate::error::within;
 use crate::tree::{call, folded};
@@ -46,8 +48,9 @@ struct Resolver {
 pub(crate) fn resolve(tree: &mut dyn Tree) -> Result<(), QueryError> {
     // For each query around the position, whether it is one `SELECT`, and the keys in scope.
     let mut scopes = Vec::<(bool, BTreeMap<String, Key>)>::new();
-    let mut resolver = Resolver::default();
+    let (mut resolver, mut nesting) = (Resolver::default(), Nesting::default());
     walk::try_change(tree, |node| {
+        nesting.follow(&node);
         match (node, scopes.last_mut()) {
             (NodeMut::BeforeQuery(query), _) => {
                 for step in &mut query.pipe_operators {
@@ -60,17 +63,22 @@ pub(crate) fn resolve(tree: &mut dyn Tree) -> Result<(), QueryError> {
                 scopes.push((query.body.as_select().is_some(), BTreeMap::new()));
             }
             (NodeMut::AfterQuery(_), _) => drop(scopes.pop()),
-            (NodeMut::BeforeSelect(select), Some((_, keys))) => *keys = resolver.select(select)?,
+            (NodeMut::BeforeSelect(select), Some((_, keys))) => {
+                *keys = resolver.select(select)?;
+                if !nesting.has_outer_query() {
+                    if let Some(condition) = select.selection.as_mut().filter(|_| !keys.is_empty())
+                    {
+                        resolver.qualify_all(condition, keys)?;
+                    }
+                    keys.retain(|_, key| key.is_wrong_by_name);
+                }
+            }
             (NodeMut::AfterSelect(select), Some((is_alone, keys))) => {
                 // In `ORDER BY`, the name of a result column counts first.
                 keys.retain(|name, _| *is_alone && !returns(select, name));
             }
             (NodeMut::AfterExpr(expr), Some((_, keys))) if !keys.is_empty() => {
-                if let Expr::Identifier(name) = expr
-                    && let Some((name, key)) = keys.get_key_value(&folded(name))
-                {
-                    *expr = resolver.value(name, key)?;
-                }
+                resolver.qualify(expr, keys)?;
             }
             _ => {}
         }
@@ -79,7 +87,34 @@ pub(crate) fn resolve(tree: &mut dyn Tree) -> Result<(), QueryError> {
 }
 
 impl Resolver {
-    /// Corrects the joins and wildcards, and returns the keys whose names must be replaced.
+    fn qualify(&mut self, expr: &mut Expr, keys: &BTreeMap<String, Key>) -> Result<(), QueryError> {
+        if let Expr::Identifier(name) = expr
+            && let Some((name, key)) = keys.get_key_value(&folded(name))
+        {
+            *expr = self.value(name, key)?;
+        }
+        Ok(())
+    }
+
+    /// The same for all parts outside subqueries.
+    fn qualify_all(
+        &mut self,
+        expr: &mut Expr,
+        keys: &BTreeMap<String, Key>,
+    ) -> Result<(), QueryError> {
+        let mut depth = 0_usize;
+        walk::try_change(expr, |node| {
+            match node {
+                NodeMut::BeforeQuery(_) => depth += 1,
+                NodeMut::AfterQuery(_) => depth -= 1,
+                NodeMut::AfterExpr(part) if depth == 0 => self.qualify(part, keys)?,
+                _ => {}
+            }
+            Ok(())
+        })
+    }
+
+    /// Corrects the joins and wildcards, and returns the keys whose names can or must be replaced.
     fn select(&mut self, select: &mut Select) -> Result<BTreeMap<String, Key>, QueryError> {
         let mut all = Joined::default();
         for tables in &mut select.from {
@@ -112,7 +147,8 @@ impl Resolver {
                 _ => {}
             }
         }
-        all.keys.retain(|_, key| key.is_wrong_by_name);
+        all.keys
+            .retain(|_, key| key.is_wrong_by_name || !key.tables.contains(&None));
         Ok(all.keys)
     }
 
@@ -158,7 +194,12 @@ impl Resolver {
         for ([mut key, other], name) in pairs {
             match (keeps_left, keeps_right) {
                 (true, true) => key.tables.extend(other.tables),
-                (false, true) => key.tables = other.tables,
+                // The left side only adds its type.
+                (false, true) => {
+                    let typing = key.tables.into_iter().filter(Option::is_some);
+                    key.tables = other.tables.into_iter().chain(typing).collect();
+                }
+                (false, false) if key.tables.contains(&None) => key.tables = other.tables,
                 (_, false) => {}
             }
             key.is_wrong_by_name |= keeps_right || is_chained;
@@ -283,5 +324,8 @@ mod tests {
         expect_wrong_rows(sql, "1 2 3 4 5").await;
         let sql = "SELECT * FROM (SELECT 1 AS id) b LEFT JOIN (SELECT 5 AS id) a USING (id)";
         expect_wrong_rows(sql, "1").await;
+        let sql =
+            "SELECT id FROM t WHERE EXISTS (SELECT 1 FROM t a JOIN t b USING (id) WHERE id = 1)";
+        expect_wrong_rows(sql, "1 2 3 4").await;
     }
 }

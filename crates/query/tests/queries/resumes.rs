@@ -150,6 +150,21 @@ async fn files_of_earlier_releases_get_positions() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn damaged_file_keeps_no_other_from_its_positions() {
+    let cold = by_hours().await;
+    flush(&cold, 0..24, false).await;
+    let pinned = cold.lake.pin().await.unwrap();
+    let files = pinned.files_of_shard(&of_zeta(1)).await.unwrap();
+    let path = files[0].file.path.trim_start_matches("file://");
+    let intact = std::fs::read(path).unwrap();
+    std::fs::remove_file(path).unwrap();
+    assert_eq!(cold.lake.repair_some_statistics().await.unwrap(), 11);
+    cold.lake.repair_statistics().await.unwrap_err();
+    std::fs::write(path, intact).unwrap();
+    assert_eq!(cold.lake.repair_statistics().await.unwrap(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn replay_advances_after_one_wave_of_files_also_without_a_match() {
     let cold = by_hours().await;
     flush(&cold, 0..80, true).await;
