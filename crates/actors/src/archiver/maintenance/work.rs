@@ -109,8 +109,12 @@ impl Work {
 
     async fn expire(&self, round: &Round<'_>, job: &mut Job) -> Result<Next, Failed> {
         // A node of an earlier release may have written files since this one started.
-        if let Err(error) = self.lake.repair_statistics().await {
-            tracing::warn!(%error, "cannot repair column bounds, retrying with the next snapshot expiry");
+        match self.lake.repair_some_statistics().await {
+            Ok(0) => {}
+            Ok(_) => return Ok(Next::More),
+            Err(error) => {
+                tracing::warn!(%error, "cannot repair column bounds, retrying with the next snapshot expiry");
+            }
         }
         let undeleted = &mut job.record.undeleted;
         if !undeleted.is_empty() {
