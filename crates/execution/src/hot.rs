@@ -50,6 +50,11 @@ pub trait HotTier: Send + Sync + Debug {
         None
     }
 
+    /// The shards that get no further events of a tenant.
+    fn left_shards(&self, _tenant: &TenantId) -> Vec<ShardId> {
+        Vec::new()
+    }
+
     /// The shard's record of the lake, as of its last read index. Without one, queries load the table.
     fn archived(&self, _shard: ShardId) -> Option<Archived> {
         None

@@ -163,6 +163,8 @@ describe! {
     watershed_query_disk_written_bytes_total: counter;
     /// Pages of the hot tier that queries read.
     watershed_query_pages_total: counter;
+    /// Shards that queries asked whether the hot tier has all matching events.
+    watershed_query_shard_checks_total: counter;
     /// 1 if /readyz answers 200.
     watershed_ready: gauge;
     /// Ingest requests that were refused.

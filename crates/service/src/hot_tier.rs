@@ -100,7 +100,12 @@ impl HotTier for ClusterShards {
     }
 
     async fn covered_from(&self, shard: ShardId, request: &HotRequest) -> Option<Seq> {
+        metrics::counter!("watershed_query_shard_checks_total").increment(1);
         self.shard(shard).ok()?.covered_from(scan(request)).await
+    }
+
+    fn left_shards(&self, tenant: &TenantId) -> Vec<ShardId> {
+        self.0.routing().left_shards(tenant).into_keys().collect()
     }
 
     fn archived(&self, shard: ShardId) -> Option<Archived> {

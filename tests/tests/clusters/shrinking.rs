@@ -90,6 +90,8 @@ async fn queries_see_deletions_in_a_shard_that_was_left_and_need_no_quorum_of_it
         })
         .await;
         assert_eq!(number(&reader, COUNT).await, left);
+        let neighbour = reader.clone().with_tenant("acme").unwrap();
+        assert_eq!(number(&neighbour, COUNT).await, 10);
     }
     for place in pair {
         cluster.kill(place);

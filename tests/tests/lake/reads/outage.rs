@@ -87,6 +87,34 @@ async fn assert_recent(node: &Server, expected: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn shards_that_were_left_are_asked_only_in_an_outage() {
+    const CHECKS: &str = "watershed_query_shard_checks_total";
+    let (world, dir) = (World::start().await, tempfile::tempdir().unwrap());
+    let settings = settings(&world, &[UNCACHED[0], UNCACHED[1], NO_RETRIES]);
+    let node = Server::start_with(dir.path(), &["--shards", "4"], &settings).unwrap();
+    let acme = client(&node, "acme").await;
+    acme.cluster().spread("acme", 4).await.unwrap();
+    let old = Vec::from_iter((0..40).map(|id| event(&id.to_string(), -10)));
+    send(&node, "acme", &old).await;
+    acme.cluster().spread("acme", 1).await.unwrap();
+    acme.delete_rows(Some("0")).await.unwrap();
+    send(&node, "acme", &[event("new", 0)]).await;
+    send(&node, "shop", &[event("other", 0)]).await;
+    archived(&[&node], false).await;
+    assert_eq!(texts(&acme, &since(30)).await.len(), 40);
+    let checks = async || {
+        let before = node.metric(CHECKS);
+        assert_eq!(texts(&acme, &since(5)).await, ["new"]);
+        node.metric(CHECKS) - before
+    };
+    // On a busy machine, a read of the bucket may take as long as in an outage.
+    until("one shard is asked", async || checks().await == 1.0).await;
+    world.s3.plan(|_| Some(Fault::Refused(503)));
+    assert_eq!(checks().await, 4.0);
+    assert_unavailable(&node, "acme", &since(30));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn hot_tier_shows_no_deleted_row() {
     let (world, dir) = (World::start().await, tempfile::tempdir().unwrap());
     let settings = settings(&world, &[UNCACHED[0], UNCACHED[1], NO_RETRIES]);

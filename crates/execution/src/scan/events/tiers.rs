@@ -3,6 +3,7 @@
 //!
 //! The choice is made before the scan's first row, because a result cannot be taken back.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -13,7 +14,7 @@ use tokio_util::task::AbortOnDropHandle;
 use watershed_lake::integrity::archived_below;
 use watershed_lake::storage::health;
 use watershed_lake::{Freshness, Lake, LakeError, View};
-use watershed_schema::{Seq, TenantId};
+use watershed_schema::{Seq, ShardId, TenantId};
 use watershed_supervision::boxed;
 
 use super::Events;
@@ -137,17 +138,24 @@ impl Events {
             .tables()
             .iter()
             .any(|table| table.requests_max().is_some());
+        let mut starts = BTreeMap::new();
         if (is_in_bucket || self.pending.is_some())
-            && let Some(hot) = self.covered(predicates).await
+            && self
+                .covers(predicates, &self.hot.left_shards(&self.tenant), &mut starts)
+                .await
         {
-            if self.pending.is_some() {
-                return Ok(hot);
+            if self.pending.is_none()
+                && let Some(listed) = promptly(self.listed(predicates, true).boxed()).await
+                && !listed.as_ref().is_err_and(LakeError::is_outage)
+            {
+                return Ok(listed?);
             }
-            return match promptly(self.listed(predicates, true).boxed()).await {
-                Some(Ok(both)) => Ok(both),
-                Some(Err(error)) if !error.is_outage() => Err(error.into()),
-                _ => Ok(hot),
-            };
+            // The shards that the tenant has left are asked only now that the lake does not respond.
+            if self.covers(predicates, &[], &mut starts).await {
+                return Ok(self.hot_from(Vec::from_iter(
+                    self.tails.iter().map(|tail| starts[&tail.shard]),
+                )));
+            }
         }
         Ok(self.listed(predicates, false).await?)
     }
@@ -168,15 +176,26 @@ impl Events {
         })
     }
 
-    /// The hot tier, if it has every event that may match.
-    async fn covered(&self, predicates: &Predicates) -> Option<Self> {
+    /// Whether the logs have every event that may match, apart from the `skipped` shards. Adds the
+    /// positions from which they do, for the shards that are not in `starts` yet.
+    async fn covers(
+        &self,
+        predicates: &Predicates,
+        skipped: &[ShardId],
+        starts: &mut BTreeMap<ShardId, Seq>,
+    ) -> bool {
         let start = |tail: HotRange| async move {
             let request = hot::request(&self.tenant, predicates, &tail);
-            self.hot.covered_from(tail.shard, &request).await
+            Some((
+                tail.shard,
+                self.hot.covered_from(tail.shard, &request).await?,
+            ))
         };
-        let starts = join_all(self.tails.clone().into_iter().map(start)).await;
-        let starts = starts.into_iter().collect::<Option<Vec<_>>>()?;
-        (!starts.is_empty()).then(|| self.hot_from(starts))
+        let mut asked = self.tails.clone();
+        asked.retain(|tail| !skipped.contains(&tail.shard) && !starts.contains_key(&tail.shard));
+        let found = join_all(asked.into_iter().map(start)).await;
+        starts.extend(found.iter().flatten().copied());
+        !starts.is_empty() && !found.contains(&None)
     }
 }
 
