@@ -74,3 +74,8 @@ pub async fn hold(name: &'static str) {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 }
+
+/// A fail point that ends a [`hold`], by removing the file that it returns.
+pub fn release(name: &str) {
+    drop(argument(name).map(std::fs::remove_file));
+}

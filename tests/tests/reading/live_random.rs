@@ -185,7 +185,11 @@ async fn windows_are_those_of_sql() {
 async fn request_is_not_late_against_itself_while_another_node_holds_a_part() {
     let dir = tempfile::tempdir().unwrap();
     let hold = dir.path().join("hold");
-    let point = format!("shards::before_later_parts=return({})", hold.display());
+    // The parts are held until the reader's node asks for them.
+    let point = format!(
+        "shards::before_later_parts=return({0});gateway::finish_appends=return({0})",
+        hold.display()
+    );
     let cluster = Cluster::start_with(dir.path(), 3, &[("FAILPOINTS", point.leak())]);
     cluster.settled(0).await;
     let (sender, reader) = (
@@ -198,15 +202,9 @@ async fn request_is_not_late_against_itself_while_another_node_holds_a_part() {
     let reading = async {
         let has_part = async || number(&reader, "SELECT count(*) FROM events").await > 0;
         until("one part is stored", has_part).await;
-        let release = async {
-            tokio::time::sleep(Duration::from_secs(2)).await;
-            std::fs::remove_file(&hold).unwrap();
-        };
-        tokio::join!(
-            read(&reader, query(0, Start::Earliest), 2_700, || false),
-            release
-        )
-        .0
+        let windows = read(&reader, query(0, Start::Earliest), 2_700, || false).await;
+        assert!(!hold.exists(), "it did not wait for the parts: {windows:?}");
+        windows
     };
     let ((windows, late), ()) = tokio::join!(reading, send(&sender, &mut random, &seconds));
     assert_eq!(

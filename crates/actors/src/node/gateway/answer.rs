@@ -108,6 +108,7 @@ impl Gateway {
 
     async fn finish_appends(&self, tenant: &[u8]) -> Result<PeerAnswer, PeerRefusal> {
         let tenant = TenantId::new(&String::from_utf8_lossy(tenant)).map_err(invalid)?;
+        watershed_supervision::fail_points::release("gateway::finish_appends");
         self.local.appending().finished(&tenant).await;
         Ok(PeerAnswer::default())
     }
