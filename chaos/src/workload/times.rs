@@ -31,7 +31,8 @@ impl Times {
 
     pub(super) fn start_ns(self, id: u64) -> u64 {
         match self {
-            Self::OneHour => START_NS + id % 1_000_000 * 1_000_000,
+            // The upper half is the sender. All start at the same time, or most events would be late.
+            Self::OneHour => START_NS + id % (1 << 32) % 1_000_000 * 1_000_000,
             Self::Months { until_s } => {
                 let mut random = Random::new(id, 0);
                 let age_max_s = AGES_MAX_S[random.place(AGES_MAX_S.len())];

@@ -134,6 +134,19 @@ mod long {
         );
     }
 
+    #[test]
+    fn absent_subscribers_and_a_live_query_miss_nothing_while_tenants_shrink() {
+        let flags = format!(
+            "--seed {} --duration 120s --faults kill,partition,stop --rate 200 --reroute --deletions --absences",
+            seed(14)
+        );
+        let report = run(&Vec::from_iter(flags.split(' ')));
+        assert!(
+            report["counts"]["resumed_from_lake"].as_u64() > Some(0),
+            "{report}"
+        );
+    }
+
     /// `wipe` comes only once, and the load is long: in this bucket a commit can take a minute, and
     /// a compaction needs two.
     #[test]
