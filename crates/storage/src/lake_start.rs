@@ -33,7 +33,8 @@ async fn prepare_and_repair(lake: Lake) -> Result<(), LakeError> {
         .when(LakeError::is_retryable)
         .notify(|error, retry_in| tracing::warn!(%error, ?retry_in, "cannot open the lake"))
         .await?;
-    let repair = (|| lake.repair_statistics()).retry(backoff.with_max_times(10));
+    // Maintenance does the rest, so that all nodes' commits do not overtake its own for a long time.
+    let repair = (|| lake.repair_some_statistics()).retry(backoff.with_max_times(10));
     if let Err(error) = repair.when(LakeError::is_retryable).await {
         tracing::warn!(%error, "cannot repair column bounds, retrying with the next snapshot expiry");
     }

@@ -31,7 +31,7 @@ const JOB: &str = "bounds";
 /// The marks of releases up to 0.1.3 have no rule, and cover only the bounds.
 const RULE: &str = "positions";
 /// A commit takes no further manifest once it rewrites this many entries.
-const FILES_PER_COMMIT: usize = 256;
+const FILES_PER_COMMIT: usize = 1_024;
 const CONCURRENT_READS: usize = 32;
 
 /// With more files that cannot be read, the storage has probably failed.
