@@ -108,11 +108,13 @@ impl Typing<'_> {
             ("||", Jsonb | Unknown, Jsonb | Unknown) if left.is_path() || right.is_path() => {
                 let is_other = |one: &Typed| one.kind == Jsonb && !one.is_path();
                 if is_other(&left) || is_other(&right) {
-                    return not_impl_err!("|| of jsonb");
+                    return not_impl_err!("|| of jsonb; to join texts, write ->> or ::text");
                 }
                 self.operator(name, self.text_of_path(left)?, self.text_of_path(right)?)
             }
-            ("||", Jsonb, Jsonb | Unknown) | ("||", Unknown, Jsonb) => not_impl_err!("|| of jsonb"),
+            ("||", Jsonb, Jsonb | Unknown) | ("||", Unknown, Jsonb) => {
+                not_impl_err!("|| of jsonb; to join texts, write ->> or ::text")
+            }
             ("||", Bytea, Bytea | Unknown) | ("||", Unknown, Bytea) => Ok(binary_expr(
                 self.cast(left, Bytea)?,
                 Operator::StringConcat,
