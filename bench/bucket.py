@@ -44,9 +44,9 @@ class Bucket(socketserver.ThreadingTCPServer):
             self.counts[name] += amount
             self.last_request = time.monotonic()
 
-    def wait_until_quiet(self) -> None:
+    def wait_until_quiet(self, seconds: float = 0.5) -> None:
         began = time.monotonic()
-        wait_until("the bucket is quiet", lambda: time.monotonic() - max(began, self.last_request) > 0.5)
+        wait_until("the bucket is quiet", lambda: time.monotonic() - max(began, self.last_request) > seconds)
 
     @contextmanager
     def measure(self, server: Server | None = None) -> Iterator[dict[str, Any]]:

@@ -12,18 +12,19 @@ import shutil
 import subprocess
 import sys
 import tempfile
-import time
 import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from bucket import serve_bucket
+from bucket import Bucket, serve_bucket
 from node import WAIT_MAX_S, Node, print_report, serve
 
 KINDS = ["log", "track", "page"]
+# The shards of a flush share at most 64 files.
+FLUSH_HOURS = 21
 # The hours are small, and would otherwise be merged into days.
-SETTINGS = ["shards=4", "lake.partition_max=hour", "lake.compaction=false", "flush_interval=2s"]
+SETTINGS = ["shards=4", "lake.partition_max=hour", "lake.compaction=false", "flush_interval=1s"]
 
 
 def send_hours(node: Node, hours: range) -> None:
@@ -44,30 +45,38 @@ def messages(node: Node, query: str) -> Iterator[bytes]:
         yield from (line[6:] for line in response if line.startswith(b"data: "))
 
 
-def absence(folder: Path, binary: str, files: int, writer: str) -> dict[str, Any]:
-    hours, report = files // len(KINDS), dict[str, Any]()
+def write_lake(folder: Path, writer: str, files: int) -> str:
+    """Returns the quiet tenant's token from before its last six events."""
+    hours = files // len(KINDS)
+    with serve_bucket(folder / "bucket") as bucket, serve(writer, folder / "node", [*bucket.settings, *SETTINGS]) as node:
+        for first in range(0, hours, FLUSH_HOURS):
+            send_hours(node, range(first, min(first + FLUSH_HOURS, hours)))
+        token = str(json.loads(next(messages(node, "tenant=zeta&from=now")))["token"])
+        send_hours(node, range(hours, hours + 2))
+        # After a deletion, streams read all earlier events from the lake.
+        node.run("lake", "delete", "--tenant", "zeta", "--actor", "absent")
+        return token
+
+
+def resume(folder: Path, binary: str, token: str, bucket: Bucket) -> dict[str, Any]:
+    shutil.rmtree(folder / "node/lake-cache", ignore_errors=True)
+    with serve(binary, folder / "node", [*bucket.settings, *SETTINGS]) as node:
+        bucket.wait_until_quiet(5)
+        with bucket.measure(node) as report:
+            found = (json.loads(message).get("events") for message in messages(node, f"tenant=zeta&from={token}"))
+            report["events"] = len(next(filter(None, found)))
+        return report
+
+
+def absence(folder: Path, binary: str, token: str) -> dict[str, Any]:
     with serve_bucket(folder / "bucket") as bucket:
-        settings = [*bucket.settings, *SETTINGS]
-        with serve(writer, folder / "node", settings) as node:
-            for first in range(0, hours, 100):
-                send_hours(node, range(first, min(first + 100, hours)))
-            token = json.loads(next(messages(node, "tenant=zeta&from=now")))["token"]
-            send_hours(node, range(hours, hours + 2))
-            # After a deletion, streams read all earlier events from the lake.
-            node.run("lake", "delete", "--tenant", "zeta", "--actor", "absent")
-            report["lake"] = json.loads(node.run("lake", "stats", "--json"))["total"]
-        with bucket.measure() as report["first start"], serve(binary, folder / "node", settings):
-            time.sleep(5)
-            bucket.wait_until_quiet()
-        for name in ["with the snapshot of the token", "after it has expired"]:
-            shutil.rmtree(folder / "node/lake-cache", ignore_errors=True)
-            with serve(binary, folder / "node", [*settings, "lake.snapshot_retention=1s", "lake.snapshots_kept=1"]) as node:
-                bucket.wait_until_quiet()
-                with bucket.measure(node) as report[name]:
-                    found = (json.loads(message).get("events") for message in messages(node, f"tenant=zeta&from={token}"))
-                    report[name]["events"] = len(next(filter(None, found)))
+        report = {"with the snapshot of the token": resume(folder, binary, token, bucket)}
+        with serve(binary, folder / "node", [*bucket.settings, *SETTINGS, "lake.snapshot_retention=1s", "lake.snapshots_kept=1"]) as node:
+            bucket.wait_until_quiet(5)
+            with bucket.measure(node) as report["maintenance"]:
                 node.run("lake", "maintain")
-    return report
+            report["lake"] = json.loads(node.run("lake", "stats", "--json"))["total"]
+        return report | {"after it has expired": resume(folder, binary, token, bucket)}
 
 
 def replay(folder: Path, binary: str, events: int) -> dict[str, Any]:
@@ -93,7 +102,7 @@ def read_all(folder: Path, binary: str, count: int) -> dict[str, Any]:
 def main(case: str, binary: str, count: str, writer: str = "") -> None:
     with tempfile.TemporaryDirectory() as folder:
         if case == "absence":
-            print_report(absence(Path(folder), binary, int(count), writer or binary))
+            print_report(absence(Path(folder), binary, write_lake(Path(folder), writer or binary, int(count))))
         else:
             print_report(replay(Path(folder), binary, int(count)))
 

@@ -37,7 +37,7 @@ const CONCURRENT_READS: usize = 32;
 /// With more files that cannot be read, the storage has probably failed.
 const UNREADABLE_MAX: usize = 64;
 
-/// What was read, by path. It outlives a failed attempt, so that the next one is quick.
+/// The results of reading files, by path. They outlive a failed attempt, so that the next one is quick.
 #[derive(Default)]
 struct Corrections {
     entries: BTreeMap<String, DataFile>,
