@@ -1,4 +1,4 @@
-//! The application that a page belongs to: `{"service":{"name":…,"version":…,"environment":…},"pageRoute":…}`.
+//! The application that an event belongs to: `{"service":{"name":…,"version":…,"environment":…},"pageRoute":…}`.
 //!
 //! Both members also stay in the JSON that they came in, and a value of another type stays only there.
 

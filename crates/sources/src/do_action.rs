@@ -2,6 +2,7 @@
 
 use watershed_schema::{ACTION_SOURCE, Column, EventType};
 
+use crate::application::Application;
 use crate::json::{Loose as _, Members, Object, missing};
 use crate::members;
 use crate::rows::{self, Row};
@@ -29,6 +30,7 @@ fn action(record: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     row.time(started.or(completed))?;
     row.text(Column::SpanId, Some(&id));
     TraceParent::of(record).or_trace(Some(id)).write(row);
+    Application::default().write_service(record, row);
     row.text(Column::SessionId, record.id("sessionId")?);
     row.text(Column::WorkflowId, record.id("workflowId")?);
     row.text(Column::CorrelationId, record.id("requestId")?);

@@ -6,6 +6,7 @@
 
 use watershed_schema::{Column, EventType};
 
+use crate::application::Application;
 use crate::json::{self, Object};
 use crate::members;
 use crate::native_json;
@@ -68,6 +69,7 @@ fn event(record: &Object<'_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
         .or_trace(action.clone())
         .under(action)
         .write(row);
+    Application::default().write_service(record, row);
     row.text(Column::SessionId, record.id("sessionId")?);
     row.text(Column::ActorId, record.id("actor")?);
     row.text(Column::ActorType, record.text("actorType")?);

@@ -6,11 +6,13 @@
 //! Shapes: <https://developers.cloudflare.com/workers/runtime-apis/handlers/tail/#tailitems>.
 
 mod attributes;
+mod calls;
 pub(crate) mod console;
 mod invocation;
 mod item;
 mod join;
 mod logpush;
+mod notes;
 mod outcome;
 mod request;
 mod script;

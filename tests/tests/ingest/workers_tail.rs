@@ -64,7 +64,7 @@ async fn calls_of_an_object_within_a_millisecond_are_all_stored() {
     .await;
 }
 
-/// `scriptName` is Cloudflare's and null here, `wallTime` and `cpuTime` are zeros.
+/// `scriptName` is Cloudflare's and null here, `wallTime` and `cpuTime` are zeros, which mean nothing.
 async fn kinds_and_outcomes_are_right(client: &Client) {
     let of = "event_name || ' ' || outcome || coalesce(' ' || http_path || ' ' || cast(http_status AS varchar), '') \
               || coalesce(' ' || rpc_method, '') || coalesce(' ' || msg_destination || ' ' || cast(msg_batch_size AS varchar), '')";
@@ -85,8 +85,8 @@ async fn kinds_and_outcomes_are_right(client: &Client) {
         "workers.scheduled success",
     ];
     assert_eq!(invocations, expected);
-    let everywhere = "SELECT count(DISTINCT id) FROM events WHERE cloud_provider = 'cloudflare' AND duration_ms = 0 \
-                      AND cpu_time_ms = 0 AND service_name IS NULL AND timestamp <= ingested_at";
+    let everywhere = "SELECT count(DISTINCT id) FROM events WHERE cloud_provider = 'cloudflare' AND duration_ms IS NULL \
+                      AND cpu_time_ms IS NULL AND service_name IS NULL AND timestamp <= ingested_at";
     assert_eq!(number(client, everywhere).await, 9);
 }
 

@@ -6,22 +6,27 @@ use serde_json::value::RawValue;
 use watershed_schema::Column;
 
 use crate::json::{self, Loose as _, Object};
+use crate::normalize::log_level;
 use crate::rows::Row;
 use crate::trace_context::TraceParent;
 
-/// Starts the line with which `joinTrace` of the TypeScript client announces the span of an
-/// invocation: a `traceparent` follows, and then the parent's span id if there is one.
-const ANNOUNCEMENT: &str = "watershed-trace ";
-
 /// The position of an invocation in a trace.
+#[derive(Clone)]
 pub(super) struct Position {
     pub(super) trace: String,
     pub(super) span: String,
     pub(super) parent: Option<String>,
 }
 
-/// The position that a line announces. Such a line is not part of the log.
-pub(super) fn announced(line: &Object<'_>) -> Option<Position> {
+/// A debug line of the TypeScript client, which is not part of the log.
+pub(super) enum Mark {
+    /// `watershed-trace TRACEPARENT [PARENT]`: a call begins.
+    Start(Position),
+    /// `watershed-note TRACEPARENT JSON`, with `-` for the current call.
+    Notes(Option<Position>, String),
+}
+
+pub(super) fn mark(line: &Object<'_>) -> Option<Mark> {
     line.text("level")
         .or_absent()
         .filter(|level| level == "debug")?;
@@ -30,18 +35,47 @@ pub(super) fn announced(line: &Object<'_>) -> Option<Position> {
         return None;
     };
     let text = json::string(text.get())?;
-    let mut words = text.strip_prefix(ANNOUNCEMENT)?.split(' ');
+    let mut words = text.strip_prefix("watershed-")?.splitn(3, ' ');
+    let kind = words.next()?;
     let (trace, span) = TraceParent::of_header(words.next()?).into_ids();
-    Some(Position {
-        trace: trace?.into_owned(),
-        span: span?.into_owned(),
-        parent: words.next().map(str::to_owned),
-    })
+    let position = |parent: Option<&str>| {
+        Some(Position {
+            trace: trace?.into_owned(),
+            span: span?.into_owned(),
+            parent: parent.map(str::to_owned),
+        })
+    };
+    match kind {
+        "trace" => position(words.next()).map(Mark::Start),
+        "note" => Some(Mark::Notes(position(None), words.next()?.to_owned())),
+        _ => None,
+    }
+}
+
+/// The level within a structured line, which is an object or its JSON.
+fn own_level(line: &Object<'_>) -> Option<&'static str> {
+    let ([last] | [_, last]) = line.list("message").or_absent()?[..] else {
+        return None;
+    };
+    let text = json::string(last.get()).unwrap_or(last.get().into());
+    let fields = text.starts_with('{').then(|| Object::parse(&text))??;
+    let name = ["level", "severity"]
+        .into_iter()
+        .find_map(|name| fields.text(name).or_absent());
+    match fields.int("level").or_absent() {
+        // Pino and Bunyan count in tens, and OpenTelemetry in fours.
+        Some(tens @ (10 | 20 | 30 | 40 | 50 | 60)) if fields.has("msg") => {
+            log_level(tens / 10 * 4, "")
+        }
+        _ => log_level(0, &name?),
+    }
 }
 
 /// Writes the level, the message, and the first error among the arguments.
 pub(crate) fn write_line(line: &Object<'_>, row: &mut Row<'_, '_>) {
-    row.level(&line.text("level").or_absent().unwrap_or_default());
+    let method = line.text("level").or_absent().unwrap_or_default();
+    let own = matches!(&*method, "log" | "info").then(|| own_level(line));
+    row.level(own.flatten().unwrap_or(&method));
     row.text(Column::LogMessage, line.raw("message").map(message));
     let errors = line.list("errorInfo").or_absent().unwrap_or_default();
     write_exception(

@@ -91,7 +91,7 @@ impl<'a> Invocation<'a> {
                 .as_ref()
                 .map_or_else(String::new, |class| format!("{class}{separator}"))
         };
-        if let Some(route) = self.request.route() {
+        if let Some(route) = self.request.route(script.notes.route.as_deref()) {
             return class(" ") + &route;
         }
         let subject = self.queue().or_else(|| self.event.text("cron").or_absent());

@@ -6,12 +6,14 @@ use serde_json::value::RawValue;
 use watershed_schema::{Column, EventType, GeneratedId};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
+use super::calls::{Call, Calls};
 use super::console::{self, Position};
 use super::invocation::Invocation;
 use super::script::Script;
 use super::span::{Kind, Span};
 use super::{SOURCE, outcome};
 use crate::Fault;
+use crate::attributes::Attributes;
 use crate::json::{self, Loose as _, Members, Object};
 use crate::rows::{Row, Rows};
 use crate::trace_context::TraceParent;
@@ -52,6 +54,15 @@ struct Item<'r, 'a> {
     status: Option<i64>,
 }
 
+/// The call that the item's own rows stand for.
+struct Own<'c> {
+    id: GeneratedId,
+    position: Position,
+    call: &'c Call,
+    /// 1 if the first exception is in those rows.
+    exceptions: usize,
+}
+
 impl Items {
     /// `is_retried`: whether the sender repeats a failed request. Logpush does, the runtime does not.
     pub(super) fn add(
@@ -69,8 +80,20 @@ impl Items {
             invocation,
         };
         let outcome = record.required("outcome", Object::text)?;
-        let (cpu_ms, wall_ms) = (record.float("cpuTime")?, record.float("wallTime")?);
-        let exception = item.objects("exceptions").next().unwrap_or_default();
+        let [cpu_ms, wall_ms] = item.script.times_ms(record)?;
+        let mut calls = Calls::new();
+        for line in item.objects("logs") {
+            calls.read(&line);
+        }
+        let first = item.objects("exceptions").next().unwrap_or_default();
+        let (call, exception, exceptions) = match calls.thrower(&first) {
+            Some(message) if item.is_batch() => (message, first, 1),
+            Some(other) if !std::ptr::eq(other, calls.last()) => {
+                (calls.last(), Object::default(), 0)
+            }
+            _ => (calls.last(), first, 1),
+        };
+        let script = item.script.with(&call.notes);
         let write_call = |row: &mut Row<'_, '_>| {
             row.float(Column::CpuTimeMs, cpu_ms);
             row.int(Column::HttpStatus, item.status);
@@ -87,7 +110,17 @@ impl Items {
             let id = GeneratedId::equivalent(id.as_str()).unwrap_or(id);
             row.name(&format!("workers.{}", item.invocation.kind()));
             row.time(item.at)?;
-            let (_, position) = written.insert((id, item.position(&id)));
+            let position = call
+                .position
+                .as_deref()
+                .cloned()
+                .unwrap_or_else(|| item.position(&id));
+            let Own { position, .. } = written.insert(Own {
+                id,
+                position,
+                call,
+                exceptions,
+            });
             write_position(position, row);
             row.text(Column::ParentId, position.parent.as_deref());
             row.text(
@@ -96,33 +129,37 @@ impl Items {
             );
             row.float(Column::DurationMs, wall_ms);
             row.int(Column::StatusCode, item.status);
-            item.script.write(row);
+            script.write(row);
             console::write_exception(&exception, row);
             write_call(row);
-            row.data(item.data());
+            row.data(item.data(exceptions));
             Ok(())
         })?;
-        let Some((id, position)) = written else {
+        let Some(own) = written else {
             return Ok(());
         };
         rows.add(EventType::Trace, |row| {
             let span = Span {
-                key: id.as_str(),
-                position: &position,
-                name: &item.invocation.span_name(&item.script),
+                key: own.id.as_str(),
+                position: &own.position,
+                name: &item.invocation.span_name(&script),
                 kind: item.invocation.span_kind(),
-                start_us: item.at,
+                start_us: call.at.filter(|_| item.is_batch()).or(item.at),
                 duration_ms: wall_ms,
                 outcome: &outcome,
                 http_status: item.status,
                 exception: &exception,
                 links: &[],
             };
-            span.write(&item.script, row)?;
+            span.write(&script, row)?;
+            let mut attributes = Attributes::default();
+            attributes.put_text("http.route", call.notes.route.as_deref().map(Into::into));
+            attributes.write(|_| false, row);
             write_call(row);
             Ok(())
         })?;
-        item.add_lines(&id, &position, rows)
+        item.add_other_calls(&own, &calls, rows)?;
+        item.add_lines(&own, &calls, rows)
     }
 
     /// The id that follows from Cloudflare's id of the request. A sender's own key is more exact.
@@ -142,20 +179,17 @@ impl Items {
 }
 
 impl<'a> Item<'_, 'a> {
-    fn objects(&self, name: &'static str) -> impl DoubleEndedIterator<Item = Object<'a>> + use<'a> {
+    fn objects(&self, name: &'static str) -> impl Iterator<Item = Object<'a>> + use<'a> {
         let list = self.record.list(name).or_absent().unwrap_or_default();
         list.into_iter().filter_map(Object::of)
     }
 
-    /// The span that the Worker announced last; else one below the header `traceparent`, or in the trace of the ray.
+    fn is_batch(&self) -> bool {
+        self.invocation.span_kind() == Kind::Consumer
+    }
+
+    /// Without an announcement: below the header `traceparent`, or in the trace of the ray.
     fn position(&self, id: &GeneratedId) -> Position {
-        if let Some(position) = self
-            .objects("logs")
-            .rev()
-            .find_map(|line| console::announced(&line))
-        {
-            return position;
-        }
         let header = self.invocation.header("traceparent").unwrap_or_default();
         let (trace, parent) = TraceParent::of_header(&header).into_ids();
         // Only the header has the data centre after the id.
@@ -174,48 +208,46 @@ impl<'a> Item<'_, 'a> {
         }
     }
 
-    /// The runtime reports the lines of an object's concurrent calls with the call that arrived last.
-    /// A line therefore belongs to the span that was announced before it.
-    fn add_lines(
-        &self,
-        id: &GeneratedId,
-        own: &Position,
-        rows: &mut Rows<'_>,
-    ) -> Result<(), Fault> {
+    fn add_lines(&self, own: &Own<'_>, calls: &Calls, rows: &mut Rows<'_>) -> Result<(), Fault> {
         let logs = self.objects("logs").map(|line| (EventType::Log, line));
-        // The first is in the item's own row.
         let exceptions = self
             .objects("exceptions")
-            .skip(1)
+            .skip(own.exceptions)
             .map(|line| (EventType::Tail, line));
-        let mut announced = None;
+        // A line has the user of its time.
+        let (mut so_far, id) = (Calls::new(), own.id.as_str());
         for (number, (kind, line)) in logs.chain(exceptions).enumerate() {
             if rows.is_refused() {
                 break;
             }
-            let at = line.time("timestamp").or_absent().or(self.at);
-            if let Some(position) = console::announced(&line) {
-                // Without a parent it would be a request, which its own item already is.
-                if position.span != own.span && position.parent.is_some() {
-                    rows.add(EventType::Trace, |row| {
-                        self.write_other_call(id, &position, at, row)
-                    })?;
-                }
-                announced = Some(position);
+            let call = match kind {
+                EventType::Log => so_far.read(&line),
+                _ => calls.thrower(&line).or(Some(own.call)),
+            };
+            let Some(Call {
+                position,
+                mut notes,
+                ..
+            }) = call.cloned()
+            else {
                 continue;
+            };
+            if notes.service.iter().all(Option::is_none) {
+                notes.service.clone_from(&own.call.notes.service);
             }
+            let script = self.script.with(&notes);
             rows.add(kind, |row| {
-                row.id_of(id.as_str(), &[SOURCE, id.as_str(), &number.to_string()]);
-                row.time(at)?;
-                write_position(announced.as_ref().unwrap_or(own), row);
+                row.id_of(id, &[SOURCE, id, &number.to_string()]);
+                row.time(line.time("timestamp").or_absent().or(self.at))?;
+                write_position(position.as_deref().unwrap_or(&own.position), row);
                 if kind == EventType::Log {
                     row.name("log");
-                    self.script.write_service(row);
+                    script.write_service(row);
                     console::write_line(&line, row);
                     row.data(line.rest(&["message", "level", "timestamp"]).finish());
                 } else {
                     row.name("workers.exception");
-                    self.script.write(row);
+                    script.write(row);
                     console::write_exception(&line, row);
                     row.data(
                         line.rest(&["name", "message", "stack", "timestamp"])
@@ -228,32 +260,54 @@ impl<'a> Item<'_, 'a> {
         Ok(())
     }
 
-    /// A span that keeps the events of a concurrent call in its trace.
-    fn write_other_call(
+    /// The spans of the other messages of a batch, or of concurrent calls, each in its own trace.
+    fn add_other_calls(
         &self,
-        id: &GeneratedId,
-        position: &Position,
-        at: Option<i64>,
-        row: &mut Row<'_, '_>,
+        own: &Own<'_>,
+        calls: &Calls,
+        rows: &mut Rows<'_>,
     ) -> Result<(), Fault> {
-        let span = Span {
-            key: id.as_str(),
-            position,
-            name: self.script.entrypoint.as_deref().unwrap_or("invocation"),
-            kind: Kind::Internal,
-            start_us: at,
-            duration_ms: None,
-            outcome: "unknown",
-            http_status: None,
-            exception: &Object::default(),
-            links: &[],
-        };
-        span.write(&self.script, row)
+        let batch = self
+            .is_batch()
+            .then(|| self.invocation.span_name(&self.script));
+        for call in calls
+            .announced()
+            .filter(|call| !std::ptr::eq(*call, own.call))
+        {
+            // Without a parent, a concurrent call would be a request, which its own item already is.
+            let is_wanted = |position: &&Position| batch.is_some() || position.parent.is_some();
+            let Some(position) = call.position.as_deref().filter(is_wanted) else {
+                continue;
+            };
+            let name = batch.as_deref().or(call.notes.name.as_deref());
+            let span = Span {
+                key: own.id.as_str(),
+                position,
+                name: name
+                    .or(self.script.entrypoint.as_deref())
+                    .unwrap_or("invocation"),
+                kind: if batch.is_some() {
+                    Kind::Consumer
+                } else {
+                    Kind::Internal
+                },
+                start_us: call.at.or(self.at),
+                duration_ms: None,
+                outcome: call.notes.duration_ms.map_or("unknown", |_| "ok"),
+                http_status: None,
+                exception: &Object::default(),
+                links: &[],
+            };
+            rows.add(EventType::Trace, |row| {
+                span.write(&self.script.with(&call.notes), row)
+            })?;
+        }
+        Ok(())
     }
 
     /// The members of the item and its event that are not empty. A line or an exception with a row of
     /// its own is only there, so that it goes when that row is dropped, deleted or expired.
-    fn data(&self) -> Option<String> {
+    fn data(&self, own_exceptions: usize) -> Option<String> {
         let mut data = Members::default();
         for (name, value) in self
             .record
@@ -262,7 +316,7 @@ impl<'a> Item<'_, 'a> {
         {
             let left = match name {
                 "logs" => without_objects(value, 0),
-                "exceptions" => without_objects(value, 1),
+                "exceptions" => without_objects(value, own_exceptions),
                 _ => None,
             };
             let value = left.as_deref().unwrap_or(value.get());

@@ -11,6 +11,7 @@ use watershed_schema::{Column, EventType};
 
 use super::console::Position;
 use super::invocation::Invocation;
+use super::notes::Notes;
 use super::script::Script;
 use super::span::{self, Kind, Span};
 use super::stream::Event;
@@ -60,6 +61,7 @@ struct Parts<'a> {
     /// The status that the application has set, if that is an error.
     failure: Option<&'a RawValue>,
     links: Vec<String>,
+    notes: Notes,
 }
 
 struct End<'a> {
@@ -83,9 +85,11 @@ impl<'a> Invocations<'a> {
         if let Some(script) = script {
             joined.script = script;
         }
-        rows.add(EventType::Tail, |row| {
-            event.write(&joined.script, joined.status(), row)
-        })?;
+        if !(event.is_part() && has_space && event.invocation.is_some()) {
+            rows.add(EventType::Tail, |row| {
+                event.write(&joined.script, joined.status(), row)
+            })?;
+        }
         if event.opened.is_some() && !has_space {
             rows.warn(Warning::SplitSpan);
         } else {
@@ -112,7 +116,7 @@ impl<'a> Invocations<'a> {
                     row.text(Column::CorrelationId, Some(id));
                     Ok(())
                 });
-                added.expect("invariant: the row of the opening event has the same time");
+                added.expect("invariant: the time of the opening event was checked");
             }
         }
     }
@@ -124,11 +128,12 @@ impl<'a> Joined<'a> {
     }
 
     fn take(&mut self, event: &Event<'_, 'a>, record: u64) {
+        let [cpu_ms, wall_ms] = self.script.times_ms(&event.body).unwrap_or_default();
         let end = || End {
             at: event.at,
             outcome: event.body.text("outcome").or_absent().unwrap_or_default(),
-            cpu_ms: event.body.float("cpuTime").or_absent(),
-            wall_ms: event.body.float("wallTime").or_absent(),
+            cpu_ms,
+            wall_ms,
         };
         let known = event
             .context
@@ -166,6 +171,8 @@ impl<'a> Joined<'a> {
         {
             super::attributes::add(list, &mut attributes);
         }
+        let notes = event.notes();
+        attributes.put_text("http.route", notes.route.as_deref().map(Into::into));
         self.spans.push(Parts {
             record,
             position: Position {
@@ -181,6 +188,7 @@ impl<'a> Joined<'a> {
             exception: Object::default(),
             failure: None,
             links: Vec::new(),
+            notes,
         });
     }
 
@@ -196,7 +204,7 @@ impl<'a> Joined<'a> {
             trigger,
             parts.attributes.text("jsrpc.method").map(Into::into),
         );
-        // The runtime starts a trace of its own, whatever the caller sent.
+        // Without `joinTrace`, the runtime starts a trace of its own, whatever the caller sent.
         let header = invocation.header("traceparent").unwrap_or_default();
         let mut links = parts.links.clone();
         if let (Some(trace), Some(span)) = TraceParent::of_header(&header).into_ids()
@@ -206,7 +214,8 @@ impl<'a> Joined<'a> {
         }
         // Work after the response is not part of the request's duration.
         let responded = self.returned.and_then(|(at, _)| parts.ms_until(at));
-        let (failure, name) = (parts.failure(), invocation.span_name(&self.script));
+        let script = self.script.with(&parts.notes);
+        let (failure, name) = (parts.failure(), invocation.span_name(&script));
         let span = parts.span(id, end, failure.as_ref());
         let span = Span {
             name: if parts.name.is_empty() {
@@ -222,7 +231,7 @@ impl<'a> Joined<'a> {
             links: &links,
             ..span
         };
-        span.write(&self.script, row)?;
+        span.write(&script, row)?;
         row.float(Column::CpuTimeMs, end.cpu_ms);
         row.int(Column::HttpStatus, self.status());
         invocation.write(&self.script, row);
@@ -230,7 +239,7 @@ impl<'a> Joined<'a> {
             matches!(
                 column,
                 Column::ActorId | Column::ActorName | Column::AnonymousId | Column::SessionId
-            )
+            ) && !script.has_user(column)
         };
         parts.attributes.write(is_of_user, row);
         Ok(())
@@ -255,7 +264,8 @@ impl<'a> Joined<'a> {
             http_status: parts.attributes.int("http.response.status_code"),
             ..parts.span(id, end, failure.as_ref())
         };
-        span.write(&self.script, row)?;
+        let script = self.script.with(&parts.notes);
+        span.write(&script, row)?;
         let is_written = |column| {
             matches!(
                 column,
@@ -263,7 +273,7 @@ impl<'a> Joined<'a> {
                     | Column::ErrorMessage
                     | Column::ErrorStack
                     | Column::CorrelationId
-            )
+            ) || script.has_user(column)
         };
         parts.attributes.write(|column| !is_written(column), row);
         Ok(())

@@ -63,8 +63,8 @@ impl<'a> Request<'a> {
             .map(|url| secrets::url(&url))
     }
 
-    /// The method and the path, as in `GET /carts/:id`.
-    pub(super) fn route(&self) -> Option<String> {
+    /// The method and the application's `pattern` or else the path, as in `GET /carts/:id`.
+    pub(super) fn route(&self, pattern: Option<&str>) -> Option<String> {
         let url = self.url()?;
         let is_version = |part: &str| {
             part.strip_prefix('v')
@@ -81,7 +81,7 @@ impl<'a> Request<'a> {
         Some(format!(
             "{} {}",
             method.as_deref().unwrap_or("HTTP"),
-            path.join("/")
+            pattern.unwrap_or(&path.join("/"))
         ))
     }
 

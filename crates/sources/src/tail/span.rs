@@ -10,7 +10,7 @@ use crate::json::{Loose as _, Members, Object, quoted};
 use crate::rows::Row;
 
 /// The kinds of spans, with the numbers of OTLP.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Internal = 1,
     Server = 2,
@@ -45,10 +45,14 @@ impl Span<'_> {
         row.text(Column::ParentId, self.position.parent.as_deref());
         row.bool(Column::IsRoot, Some(self.position.parent.is_none()));
         row.int(Column::StartedAt, self.start_us);
-        row.float(Column::DurationMs, self.duration_ms);
+        row.float(
+            Column::DurationMs,
+            script.notes.duration_ms.or(self.duration_ms),
+        );
         script.write_service(row);
 
-        let is_failure = outcome::is_failure(self.outcome);
+        let caught = script.notes.error();
+        let is_failure = outcome::is_failure(self.outcome) || caught.is_some();
         let stored = if is_failure || self.http_status >= Some(500) {
             "exception"
         } else {
@@ -56,7 +60,9 @@ impl Span<'_> {
         };
         row.text(Column::Outcome, Some(outcome::normalized(stored, None)));
         let message = self.exception.text("message").or_absent();
-        if message.is_none() {
+        if let Some(caught) = caught.filter(|_| message.is_none()) {
+            console::write_exception(&caught, row);
+        } else if message.is_none() {
             // A limit ends an invocation without an exception.
             row.text(Column::ErrorMessage, is_failure.then_some(self.outcome));
         } else if script.is_named() {

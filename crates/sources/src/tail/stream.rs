@@ -1,16 +1,18 @@
 //! The events of `tailStream()`: `onset`, `log`, `spanOpen`, `outcome` and others. Each becomes a
-//! `tail` row, and `correlation_id` ties the rows of one invocation together.
+//! `tail` row unless it is a [part](Event::is_part), and `correlation_id` ties the rows of one invocation together.
 
 use std::borrow::Cow;
 
 use watershed_schema::Column;
 
+use super::notes::Notes;
 use super::request::Request;
 use super::script::Script;
 use super::{SOURCE, attributes, console, outcome};
 use crate::Fault;
 use crate::json::{Loose as _, Members, Object};
 use crate::rows::Row;
+use crate::system::storable;
 
 pub(super) fn is_event(record: &Object<'_>) -> bool {
     !record.has("outcome") && (record.has("invocationId") || record.has("spanContext"))
@@ -37,7 +39,10 @@ impl<'r, 'a> Event<'r, 'a> {
             record,
             kind: body.required("type", Object::text)?,
             invocation: record.id("invocationId")?,
-            at: record.time("timestamp")?,
+            at: record
+                .time("timestamp")?
+                .map(|us| storable("timestamp", us))
+                .transpose()?,
             trace: span.id("traceId")?.or(record.id("traceId")?),
             context: span.id("spanId")?,
             opened: body.id("spanId")?,
@@ -55,6 +60,18 @@ impl<'r, 'a> Event<'r, 'a> {
             .object("script")?
             .map(|script| Script::of(&script))
             .transpose()
+    }
+
+    /// The member `notes`, which a sender adds.
+    pub(super) fn notes(&self) -> Notes {
+        let mut notes = Notes::default();
+        notes.update(&self.record.object("notes").or_absent().unwrap_or_default());
+        notes
+    }
+
+    /// Whether its sender wants only the span that it is a part of, and has sent all of that.
+    pub(super) fn is_part(&self) -> bool {
+        self.record.bool("part").or_absent() == Some(true)
     }
 
     pub(super) fn info(&self) -> Object<'a> {
@@ -88,18 +105,19 @@ impl<'r, 'a> Event<'r, 'a> {
             self.opened.as_ref().and(self.context.as_ref()),
         );
         row.text(Column::CorrelationId, self.invocation.as_deref());
-        script.write(row);
+        script.with(&self.notes()).write(row);
         let status = status.filter(|_| self.kind == "outcome");
         let ended = self.body.text("outcome").or_absent();
         row.text(
             Column::Outcome,
             ended.map(|ended| outcome::normalized(&ended, status)),
         );
-        row.float(Column::CpuTimeMs, self.body.float("cpuTime")?);
-        row.float(Column::DurationMs, self.body.float("wallTime")?);
+        let [cpu_ms, wall_ms] = script.times_ms(&self.body)?;
+        row.float(Column::CpuTimeMs, cpu_ms);
+        row.float(Column::DurationMs, wall_ms);
         match &*self.kind {
             "exception" => console::write_exception(&self.body, row),
-            "log" if console::announced(&self.body).is_none() => {
+            "log" if console::mark(&self.body).is_none() => {
                 console::write_line(&self.body, row);
             }
             _ => {}
@@ -119,7 +137,7 @@ impl<'r, 'a> Event<'r, 'a> {
         }
         let mut data = self
             .record
-            .rest(&["event", "invocationId", "timestamp", "script"]);
+            .rest(&["event", "invocationId", "timestamp", "script", "notes"]);
         data.maybe("event", kept(&self.body, true));
         row.data(data.finish());
         Ok(())

@@ -166,6 +166,87 @@ fn lines_of_concurrent_calls_follow_their_announcements() {
     );
 }
 
+fn traceparent(digit: &str) -> String {
+    format!("00-{}-{}-01", digit.repeat(32), digit.repeat(16))
+}
+
+fn start(digit: &str) -> Value {
+    json!({"level": "debug", "message": [format!("watershed-trace {} p", traceparent(digit))]})
+}
+
+fn note(digit: &str, notes: &Value) -> Value {
+    json!({"level": "debug", "message": [format!("watershed-note {} {notes}", traceparent(digit))]})
+}
+
+#[test]
+fn exception_belongs_to_the_message_or_call_that_threw_it() {
+    let error = json!({"name": "E", "message": "no"});
+    let logs = json!([
+        start("1"), note("1", &json!({"user": {"userId": "ada"}})),
+        start("2"), note("2", &json!({"user": {"userId": "bob"}, "durationMs": 7})),
+        note("1", &json!({"error": error, "durationMs": 9})), {"message": ["line"]},
+    ]);
+    let more = format!(r#","logs":{logs},"exceptions":[{error}]"#);
+    let columns = "event_name actor_id duration_ms outcome error_type";
+    let batch = rows(PATH, &item(r#"{"queue":"q"}"#, &more));
+    assert_eq!(
+        show(&batch, "trace", columns),
+        ["queue q|ada|9|error|E", "queue q|bob|7|success|-"]
+    );
+    assert_eq!(show(&batch, "tail", "actor_id error_type"), ["ada|E"]);
+    let calls = rows(PATH, &item(r#"{"rpcMethod":"add"}"#, &more));
+    assert_eq!(
+        show(&calls, "trace", columns),
+        ["add|bob|7|success|-", "invocation|ada|9|error|E"]
+    );
+    assert_eq!(
+        show(&calls, "tail", "actor_id error_type"),
+        ["bob|-", "ada|E"]
+    );
+    assert_eq!(
+        show(&calls, "log", "actor_id span_id"),
+        ["ada|1111111111111111"]
+    );
+    assert!(!format!("{calls:?}").contains("watershed-"));
+}
+
+#[test]
+fn zeros_are_times_only_in_a_deployed_script() {
+    for (version, expected) in [("null", "-|-"), (r#"{"id":"v7"}"#, "0|0")] {
+        let more = format!(r#","cpuTime":0,"wallTime":0,"scriptVersion":{version}"#);
+        assert_eq!(
+            show(
+                &rows(PATH, &item("{}", &more)),
+                "trace",
+                "duration_ms cpu_time_ms"
+            ),
+            [expected]
+        );
+    }
+}
+
+#[test]
+fn structured_line_has_its_own_level() {
+    for (method, argument, level) in [
+        ("log", json!({"level": "error"}), "error"),
+        ("info", json!(r#"{"severity":"WARNING"}"#), "warn"),
+        ("log", json!({"level": 60, "msg": "pino"}), "fatal"),
+        ("log", json!({"level": 50, "player": "ada"}), "info"),
+        ("log", json!({"level": "gold"}), "info"),
+        ("error", json!({"level": "info"}), "error"),
+    ] {
+        let more = format!(
+            r#","logs":{}"#,
+            json!([{"level": method, "message": [argument]}])
+        );
+        assert_eq!(
+            show(&rows(PATH, &item("{}", &more)), "log", "log_level"),
+            [level],
+            "{more}"
+        );
+    }
+}
+
 #[test]
 fn arguments_are_printed_as_a_console_prints_them() {
     for (arguments, text) in [
@@ -369,6 +450,22 @@ proptest! {
     fn every_argument_is_in_the_message(format in "[%sdoü ]{0,12}", arguments in prop::collection::vec("[A-Z%]{1,4}", 0..4)) {
         let message = logged(&json!([vec![format], arguments.clone()].concat()));
         prop_assert!(arguments.iter().all(|argument| message.contains(argument)), "{message}");
+    }
+
+    #[test]
+    fn marks_in_any_order_hide_no_line(steps in prop::collection::vec((0..3_u8, "[0-3]"), 0..12)) {
+        let logs = Value::from_iter(steps.iter().map(|(kind, digit)| match kind {
+            0 => start(&digit.replace('0', "4")),
+            1 => note(digit, &json!({"user": {"userId": digit}, "error": {"message": digit}})),
+            _ => json!({"message": [digit]}),
+        }));
+        let more = format!(r#","logs":{logs},"exceptions":[{{"message":"1"}},{{"message":"2"}}]"#);
+        for event in [r#"{"queue":"q"}"#, "{}"] {
+            let rows = rows(PATH, &item(event, &more));
+            let lines = steps.iter().filter(|step| step.0 == 2).map(|step| step.1.clone());
+            prop_assert_eq!(show(&rows, "log", "log_message"), Vec::from_iter(lines));
+            prop_assert!(show(&rows, "tail", "error_message").concat().ends_with("12"));
+        }
     }
 
     #[test]
