@@ -12,10 +12,10 @@
   const tag = d.currentScript || d.querySelector('script[src*="snippet.js"]')
   const early = w.watershed || []
   if (!tag || !Array.isArray(early)) return
-  const KEY = "watershed."
+  const KEY = "watershed.", HEADER = "traceparent"
   const TICK_MS = 5e3
-  const { endpoint, key: writeKey, replay, mask, keep: harmless = "", off = "", pageParams = "", console: levels } = tag.dataset
-  const { service: serviceName, release, environment } = tag.dataset
+  const { endpoint, key: writeKey, replay, mask, keep: harmless = "", off = "", pageParams = "", console: levels,
+    service: serviceName, release, environment, trace } = tag.dataset
   const service = serviceName || release || environment ? { name: serviceName, version: release, environment } : undefined
   const base = new URL(endpoint || new URL("/", tag.src), d.baseURI).href.replace(/\/$/, "")
   const traceparent = d.querySelector("meta[name=traceparent]")?.content
@@ -154,7 +154,13 @@
 
   // The browser's timing of a request and our note of its failure come in any order, and become one record. A timing that
   // comes after the note was sent is left out.
-  const timings = [], failed = []
+  const timings = [], failed = [], traced = []
+  // Takes the ids for a timing from the last 200 requests with a traceparent.
+  const idsOf = (e) => {
+    const gap = (one) => (one[1] - e.startTime) ** 2
+    const [best] = traced.filter((one) => one[0] === e.name).sort((a, b) => gap(a) - gap(b))
+    return best?.splice(0)[2]
+  }
   const flushAll = () => {
     for (const entry of held.splice(0)) push("snippet", entry)
     for (const timing of timings.splice(0)) {
@@ -334,13 +340,19 @@
   // A timing does not show whether a request without a response failed or was aborted, and not all browsers put the
   // status into it. A page notes 100 failures. The requests that end because the page is left are none.
   const watchRequests = () => {
-    const begin = (initiatorType, url, method = "GET") => {
-      const startTime = now(), pageUrl = location.href
+    const begin = (initiatorType, url, method = "GET", sent, add) => {
+      const startTime = now(), pageUrl = location.href, { href: name, origin } = attempt(() => new URL(url, d.baseURI)) || {}
+      let ids = sent && { traceparent: sent }
+      if (!sent && trace != null && [location.origin, ...trace.split(" ")].includes(origin) && !isOurs(name)) {
+        const [, traceId = hex(16), parentId] = traceparent?.split("-") || []
+        ids = { traceId, parentId, spanId: hex(8) }
+        attempt(() => add(`00-${traceId}-${ids.spanId}-01`))
+      }
+      if (ids && traced.push([name, startTime, ids]) > 200) traced.shift()
       return (responseStatus, failure) => attempt(() => {
-        const name = new URL(url, pageUrl === location.href ? d.baseURI : pageUrl).href
         if (!(failure || responseStatus > 499) || isOurs(name) || !session.inUse || failed[99]) return
         const duration = now() - startTime
-        failed.push({ note: { name, initiatorType, method: method.toUpperCase(), startTime, duration, responseStatus, failure, pageUrl } })
+        failed.push({ note: { name, initiatorType, method: method.toUpperCase(), startTime, duration, responseStatus, failure, pageUrl, ...ids } })
       })
     }
     // Chromium hides an unhandled rejection from the page if its stack begins in a script of another origin, such as this
@@ -349,7 +361,11 @@
       const own = new TypeError("Failed to fetch")
       Error.captureStackTrace?.(own, watched)
       const [input, options] = given
-      const end = begin("fetch", input?.url || input, options?.method || input?.method)
+      const sent = attempt(() => new Headers(options?.headers || input.headers).get(HEADER))
+      const end = begin("fetch", input?.url || input, options?.method || input?.method, sent, (id) => {
+        given = [new Request(...given)]
+        given[0].headers.set(HEADER, id)
+      })
       return fetch(...given).then((answer) => {
         end(answer.status)
         return answer
@@ -358,16 +374,20 @@
         throw error?.name === own.name && error.message === own.message ? own : error
       })
     })
-    const { prototype } = XMLHttpRequest, { open: openRequest, send } = prototype
+    const { prototype } = XMLHttpRequest, { open: start, send, setRequestHeader: set } = prototype
     const opened = new WeakMap(), ends = new WeakMap()
     const ended = ({ target, type }) => ends.get(target)(target.status, { error: "network error", timeout: type }[type])
     prototype.open = function (...given) {
       opened.set(this, given)
-      return openRequest.apply(this, given)
+      return start.apply(this, given)
+    }
+    prototype.setRequestHeader = function (name, value) {
+      set.call(this, name, value)
+      attempt(() => { if (name.toLowerCase() === HEADER) opened.get(this).sent = value })
     }
     prototype.send = function (...given) {
-      const [method, url] = opened.get(this) || []
-      ends.set(this, begin("xmlhttprequest", url, method))
+      const { 0: method, 1: url, sent } = opened.get(this) || []
+      ends.set(this, begin("xmlhttprequest", url, method, sent, (id) => set.call(this, HEADER, id)))
       if (url) for (const name of ["load", "error", "timeout"]) this.addEventListener(name, ended, true)
       return send.apply(this, given)
     }
@@ -432,7 +452,7 @@
   }
 
   const start = () => {
-    if (!off.includes("resources")) observe("resource", (e) => isOurs(e.name) || timings.push({ ...e.toJSON(), pageUrl: urlAt(e.startTime) }))
+    if (!off.includes("resources")) observe("resource", (e) => isOurs(e.name) || timings.push({ ...e.toJSON(), ...idsOf(e), pageUrl: urlAt(e.startTime) }))
     if (!off.includes("vitals")) watchVitals()
     if (replay != null) record()
     // An application has a second to name the route of a new page.
@@ -445,10 +465,8 @@
 
   resume()
   sync()
-  if (!off.includes("errors")) {
-    watchUncaught()
-    if (!off.includes("resources")) watchRequests()
-  }
+  if (!off.includes("errors")) watchUncaught()
+  if (!/errors|resources/.test(off)) watchRequests()
   if (levels != null) watchConsole(levels || "error warn")
   on("visibilitychange", () => isHidden() && leave())
   on("pagehide", () => {

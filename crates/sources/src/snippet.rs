@@ -4,7 +4,8 @@
 //! A request is an array of entries, an entry, or `{"sessionId":…,"pageUrl":…,"timeOrigin":…,"entries":[…]}`
 //! (form: `browser.rs`). `timeOrigin` is `performance.timeOrigin`, milliseconds since 1970: without it, and without a
 //! `timestamp`, an entry has the time of its arrival. What has no column, and the times that columns are differences of,
-//! stay in `data`. The script adds `method` and `failure` to a request that failed. An entry whose `entryType` is `error`
+//! stay in `data`. The script adds `method` and `failure` to a request that failed, and `spanId` to one whose trace it began.
+//! An entry whose `entryType` is `error`
 //! is an exception (`exception.rs`). One with `console` is a log row: `{"name":…,"level":…,"message":[argument, …]}`.
 
 mod exception;
@@ -82,6 +83,7 @@ fn write(sent: &Sent<'_, '_>, row: &mut Row<'_, '_>) -> Result<(), Fault> {
     sent.trace()
         .or_trace(sent.either(|object| object.id("sessionId"))?)
         .write(row);
+    row.text(Column::SpanId, entry.text("spanId").or_absent());
     row.parsed_url(&name, Some(&url));
     row.text(Column::HttpReferrer, page.as_deref());
     row.text(Column::SnippetInitiator, Some(&initiator));

@@ -77,7 +77,8 @@ const TIME_US_MAX: i64 = 1 << 58;
 impl<'a> Event<'a> {
     /// The columns that [`Event::all`] reads, except span events and links.
     pub(crate) const COLUMNS: &'static str = "trace_id AS _trace, span_id AS _span, parent_id AS _parent, \
-        service_name AS _service, CASE WHEN event_type = 'replay' THEN 'replay' ELSE span_kind END AS _kind, \
+        service_name AS _service, CASE WHEN event_type = 'replay' THEN 'replay' \
+        WHEN event_type = 'snippet' AND span_id IS NOT NULL THEN 'client' ELSE span_kind END AS _kind, \
         CAST(timestamp AS BIGINT) AS _start, duration_ms AS _duration, is_error AS _failed";
 
     /// The events in the result of a statement of this crate.
