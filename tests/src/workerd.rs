@@ -52,7 +52,7 @@ impl Workerd {
         )
     }
 
-    /// Starts the example with one of its configurations. Its Durable Objects are stored in `state`.
+    /// Starts the example of release 0.1.3 with one of its configurations. Its Durable Objects are stored in `state`.
     ///
     /// # Panics
     /// When it does not start.
@@ -61,7 +61,7 @@ impl Workerd {
         let mut command = serve();
         command.arg(format!("--directory-path=state={}", state.display()));
         command
-            .arg(example_folder().join("workerd.capnp"))
+            .arg(example_folder().join("../../tests/foreign/released_worker/workerd.capnp"))
             .arg(config);
         Self::spawn(command.env("WATERSHED_URL", url).env("WATERSHED_KEY", key))
     }

@@ -76,6 +76,11 @@ fn visitor() {
     run("visitor");
 }
 
+#[test]
+fn workers() {
+    crate::scripts::run_with_wrangler("workers", true);
+}
+
 mod long {
     use super::*;
 

@@ -22,6 +22,15 @@ pub(crate) fn run_suite(suite: &str, has_browser: bool, environment: &[(&str, &P
     assert!(status.success(), "{suite}.test.mjs failed");
 }
 
+/// Wrangler needs Node.js 22.
+pub(crate) fn run_with_wrangler(suite: &str, has_browser: bool) {
+    let mut path = watershed_tests::target()
+        .join("foreign/node-22/bin:")
+        .into_os_string();
+    path.push(std::env::var_os("PATH").unwrap_or_default());
+    run_suite(suite, has_browser, &[("PATH", Path::new(&path))]);
+}
+
 fn run(suite: &str) {
     run_suite(suite, false, &[]);
 }
@@ -90,6 +99,11 @@ fn sentry_setups() {
 #[test]
 fn services() {
     run("services");
+}
+
+#[test]
+fn workers_outage() {
+    run_with_wrangler("workers-outage", false);
 }
 
 mod long {

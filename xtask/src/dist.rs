@@ -9,6 +9,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use crate::javascript::PACKAGE;
 use crate::process::output;
 use files::{Release, VERSION, copy, write};
 
@@ -64,8 +65,9 @@ pub(crate) fn run(root: &Path, mut arguments: impl Iterator<Item = String>) -> a
         format!("watershed_{VERSION}_{}.deb", files::architecture()?),
         format!("{name}.oci.tar"),
         format!("{name}.cdx.json"),
+        format!("watershed-client-{VERSION}.tgz"),
     ];
-    let [archive, package, image, sbom] = names.each_ref().map(|name| out.join(name));
+    let [archive, package, image, sbom, client] = names.each_ref().map(|name| out.join(name));
     image::build(&release, &image)?;
     if image_only {
         return Ok(());
@@ -81,6 +83,7 @@ pub(crate) fn run(root: &Path, mut arguments: impl Iterator<Item = String>) -> a
     )?;
     deb::build(&release, &package)?;
     write(&sbom, &sbom::describe(root)?)?;
+    copy(&root.join(PACKAGE), &client)?;
     let checksums = output(Command::new("sha256sum").args(&names).current_dir(&out))?;
     crate::report(&format!("{}:\n{checksums}", out.display()));
     write(&out.join("SHA256SUMS"), &checksums)
@@ -122,6 +125,7 @@ fn stage(release: &Release) -> anyhow::Result<()> {
             "deploy/package/watershed.toml",
             "share/doc/watershed/watershed.toml",
         ),
+        (PACKAGE, "share/watershed/watershed-client.tgz"),
         ("README.md", "share/doc/watershed/README.md"),
         ("docs", "share/doc/watershed/docs"),
         ("LICENSE", "share/doc/watershed/copyright"),

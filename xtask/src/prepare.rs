@@ -38,8 +38,8 @@ pub(crate) fn task(root: &Path, flags: impl Iterator<Item = String>) -> anyhow::
 pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
     let folder = target(root).join("foreign");
     // `test` finds and reports the programs that remain missing.
-    let long = [NGINX, JAEGER, VALKEY, NODE_22].into_iter().filter(|_| all);
-    let servers = [PROMETHEUS, ALERTMANAGER].into_iter().chain(long);
+    let long = [NGINX, JAEGER, VALKEY].into_iter().filter(|_| all);
+    let servers = [PROMETHEUS, ALERTMANAGER, NODE_22].into_iter().chain(long);
     let results = servers.map(|server| server.install(root));
     let kubernetes = all.then(|| kubernetes::install(root));
     for error in results.chain(kubernetes).filter_map(Result::err) {
@@ -180,12 +180,18 @@ pub(crate) fn node(pins: &Path, folder: &Path) -> anyhow::Result<()> {
     })
 }
 
-/// A copy of the TypeScript client and of the example Worker, built as the example's README describes.
+/// Built copies of the TypeScript client, of the example Worker, and of that of release 0.1.3.
 fn worker(root: &Path, folder: &Path) -> anyhow::Result<()> {
+    const STEPS: &str = "cd clients/typescript; npm run prepack
+        cd ../../examples/worker; npm ci --no-audit --no-fund; npm run client; npm run check
+        cd ../../tests/foreign/released_worker; ln -s ../../../examples/worker/node_modules .
+        node_modules/.bin/tsc
+        node_modules/.bin/esbuild src/shop.ts src/tail.ts --bundle --format=esm --external:cloudflare:workers --outdir=dist";
     let mut files = Vec::new();
     let mut folders = vec![
         root.join("clients/typescript"),
         root.join("examples/worker"),
+        root.join("tests/foreign/released_worker"),
     ];
     while let Some(next) = folders.pop() {
         for entry in fs::read_dir(next)? {
@@ -207,13 +213,10 @@ fn worker(root: &Path, folder: &Path) -> anyhow::Result<()> {
                 fs::create_dir_all(copy.with_file_name(""))?;
                 fs::copy(file, copy)?;
             }
-            for step in ["ci --no-audit --no-fund", "run client", "run build"] {
-                run(installer("npm")
-                    .args(step.split(' '))
-                    .arg("--loglevel=error")
-                    .current_dir(folder.join("examples/worker")))?;
-            }
-            Ok(())
+            run(installer("sh")
+                .args(["-ec", STEPS])
+                .env("npm_config_loglevel", "error")
+                .current_dir(folder))
         },
     )
 }

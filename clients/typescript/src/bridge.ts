@@ -1,24 +1,24 @@
 /** Sends events in batches. */
 
-import { type BatchOptions, Outbox, randomHex, SEGMENT } from "./outbox.js";
-import type { Action, DomainEvent, Identity, MessageOptions, UnifiedEvent } from "./records.js";
-
-/** The part of a Worker's `tracing` that names the current span. */
-export interface Tracing {
-  getActiveSpan?(): { isTraced: boolean; spanContext?(): { traceId: string; spanId: string } } | undefined;
-}
+import { activeSpan, calls, type Tracing } from "./calls.js";
+import { SEGMENT } from "./outbox.js";
+import { randomHex } from "./platform.js";
+import type { Action, DomainEvent, Identity, MessageOptions, Service, UnifiedEvent } from "./records.js";
+import { type BatchOptions, Sender } from "./sender.js";
 
 export interface BridgeOptions extends BatchOptions, Identity {
   ctx?: (NonNullable<BatchOptions["ctx"]> & { tracing?: Tracing }) | undefined;
   /** The trace and the parent of events that name none. The default is the span that `ctx` has, if any. */
   traceparent?: string | (() => string | undefined) | undefined;
+  /** The service, release and environment of all events. */
+  service?: Service | undefined;
 }
 
-/** The W3C `traceparent` of a Worker's current span, if the runtime traces it. */
-export function activeSpan(tracing: Tracing | undefined): string | undefined {
-  const span = tracing?.getActiveSpan?.();
-  const ids = span?.isTraced ? span.spanContext?.() : undefined;
-  return ids && `00-${ids.traceId}-${ids.spanId}-01`;
+export function traceparentOf({ traceparent, ctx }: BridgeOptions): string | undefined {
+  const given = typeof traceparent === "function" ? traceparent() : traceparent;
+  if (given != null) return given;
+  const active = activeSpan(ctx?.tracing);
+  return calls.get(active)?.traceparent ?? active;
 }
 
 /** JSON leaves these members of an `Error` out, and the others may refer to anything. */
@@ -37,27 +37,25 @@ const exceptionOf = ({ name, message, stack, code, cause }: Error & { code?: unk
  * `flush` and `onError` report the events that were lost.
  */
 export class StreamBridge {
-  readonly #outbox: Outbox;
+  readonly #sender: Sender;
   readonly #options: BridgeOptions;
   #idPrefix: string | undefined;
   #ids = 0;
 
   constructor(options: BridgeOptions) {
-    this.#outbox = new Outbox(options);
+    this.#sender = new Sender(options);
     this.#options = options;
   }
 
   /** Sends an event by the names of its columns. */
   sendUnified(event: UnifiedEvent): Promise<void> {
-    this.#outbox.add("/v1/events", event, this.#columns(event, this.#traceparent()));
-    return this.#outbox.space();
+    return this.#sender.add("/v1/events", event, this.#columns(event, traceparentOf(this.#options)));
   }
 
   /** Sends a domain event. */
   sendEvent(event: DomainEvent): Promise<void> {
     const timestamp = event.createdAt == null ? Date.now() : undefined;
-    this.#outbox.add("/v1/events", event, this.#defaults(event, timestamp, undefined));
-    return this.#outbox.space();
+    return this.#sender.add("/v1/events", event, this.#defaults(event, timestamp, undefined));
   }
 
   /** Sends an action that has ended. */
@@ -66,8 +64,7 @@ export class StreamBridge {
     // Without times, it has just ended.
     const startedAt = completedAt == null ? Date.now() - (durationMs ?? 0) : undefined;
     const record = error instanceof Error ? { ...action, error: exceptionOf(error) } : action;
-    this.#outbox.add("/v1/actions", record, this.#defaults(action, undefined, startedAt));
-    return this.#outbox.space();
+    return this.#sender.add("/v1/actions", record, this.#defaults(action, undefined, startedAt));
   }
 
   /** Sends an event of a user without waiting for others. Resolves when it is stored, and rejects if it is lost. */
@@ -87,7 +84,7 @@ export class StreamBridge {
 
   /** Sends all that is buffered. Rejects with a `DeliveryError` if events were lost since the last call. */
   flush(): Promise<void> {
-    return this.#outbox.flush();
+    return this.#sender.flush();
   }
 
   #nextId(): string {
@@ -96,21 +93,16 @@ export class StreamBridge {
     return this.#idPrefix + this.#ids++;
   }
 
-  #traceparent(): string | undefined {
-    const { traceparent, ctx } = this.#options;
-    return (typeof traceparent === "function" ? traceparent() : traceparent) ?? activeSpan(ctx?.tracing);
-  }
-
   /** The defaults of a domain event or an action. */
   #defaults(record: DomainEvent | Action, timestamp: number | undefined, startedAt: number | undefined) {
-    const { userId, sessionId } = this.#options;
-    const traceparent = record.traceId ? undefined : this.#traceparent();
-    return { id: this.#nextId(), timestamp, startedAt, actor: userId, sessionId, traceparent };
+    const { userId, sessionId, service } = this.#options;
+    const traceparent = record.traceId ? undefined : traceparentOf(this.#options);
+    return { id: this.#nextId(), timestamp, startedAt, actor: userId, sessionId, traceparent, service };
   }
 
   /** The defaults of an event by columns. */
   #columns(event: UnifiedEvent, traceparent: string | undefined) {
-    const { userId, anonymousId, sessionId } = this.#options;
+    const { userId, anonymousId, sessionId, service } = this.#options;
     const ids = event.trace_id ? undefined : traceparent?.split("-");
     return {
       id: this.#nextId(),
@@ -120,6 +112,9 @@ export class StreamBridge {
       session_id: sessionId,
       trace_id: ids?.[1],
       parent_id: ids?.[2],
+      service_name: service?.name,
+      service_version: service?.version,
+      resource_ns: service?.environment,
     };
   }
 
@@ -128,7 +123,7 @@ export class StreamBridge {
     const userId = own.userId ?? options.userId ?? this.#options.userId;
     const anonymousId = own.anonymousId ?? options.anonymousId ?? this.#options.anonymousId;
     const sessionId = own.sessionId ?? options.sessionId ?? this.#options.sessionId;
-    const { id = this.#nextId(), timestamp = Date.now(), traceparent = this.#traceparent() } = options;
+    const { id = this.#nextId(), timestamp = Date.now(), traceparent = traceparentOf(this.#options) } = options;
     if (event !== undefined && userId == null && anonymousId == null) {
       // Segment's format needs a user.
       const native: UnifiedEvent = {
@@ -139,13 +134,14 @@ export class StreamBridge {
         properties: values,
         session_id: sessionId,
       };
-      return this.#outbox.deliver("/v1/events", native, this.#columns(native, traceparent));
+      return this.#sender.deliver("/v1/events", native, this.#columns(native, traceparent));
     }
-    const context = traceparent || sessionId ? { traceparent, sessionId } : undefined;
+    const { service } = this.#options;
+    const context = traceparent || sessionId || service ? { traceparent, sessionId, service } : undefined;
     const message =
       event === undefined
         ? { type: "identify", messageId: id, timestamp, userId, anonymousId, traits: values, context }
         : { type: "track", messageId: id, timestamp, userId, anonymousId, event, properties: values, context };
-    return this.#outbox.deliver(SEGMENT, message);
+    return this.#sender.deliver(SEGMENT, message);
   }
 }

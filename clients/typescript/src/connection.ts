@@ -33,7 +33,23 @@ export class WatershedError extends Error {
 
   /** Whether the same request may succeed later. */
   get isRetryable(): boolean {
-    return [0, 408, 429].includes(this.status) || this.status >= 500;
+    // A Worker that has too many subrequests cannot make another.
+    return this.status ? [408, 429].includes(this.status) || this.status >= 500 : !this.message.includes("subrequests");
+  }
+}
+
+/** Events that were not delivered. After a failure without a response, they may have been stored. */
+export class DeliveryError extends WatershedError {
+  override name = "DeliveryError";
+  /** The number of events. */
+  readonly count: number;
+  /** Their JSON. Only `onError` receives it. */
+  readonly records: readonly string[];
+
+  constructor(cause: WatershedError, count: number, records: readonly string[] = []) {
+    super(`${count} not delivered to Watershed: ${cause.message}`, cause.status);
+    this.count = count;
+    this.records = records;
   }
 }
 
@@ -86,8 +102,8 @@ export class Connection {
   }
 
   /** Milliseconds to wait after this many earlier retries. */
-  delay(retries: number, error: WatershedError): number {
-    const doubled = Math.min(this.#retryDelay * 2 ** Math.min(retries, 30), 4000) * (1 - Math.random() / 2);
+  delay(retries: number, error: WatershedError, factor = 2, longest = 4000): number {
+    const doubled = Math.min(this.#retryDelay * factor ** Math.min(retries, 30), longest) * (1 - Math.random() / 2);
     const own = this.#options.exponentialBackoff === false ? this.#retryDelay : doubled;
     return Math.max(own, Math.min(error.retryAfter, 60_000));
   }

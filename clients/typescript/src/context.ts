@@ -2,8 +2,9 @@
 
 import type { AnyProperties, CohortOptions, CohortQuery, FunnelQuery, Measures, Step } from "./analytics.js";
 import { cohort, funnel, measures } from "./analytics.js";
-import { type BridgeOptions, StreamBridge } from "./bridge.js";
+import { StreamBridge, traceparentOf } from "./bridge.js";
 import { Connection } from "./connection.js";
+import { type ContextOptions, Invocation, type Trigger } from "./invocation.js";
 import { type Parameter, type QueryOptions, type SearchOptions, search, sql } from "./reader.js";
 import type { Identity, MessageOptions, Row } from "./records.js";
 import { type SubscribeOptions, Subscription } from "./subscription.js";
@@ -29,6 +30,12 @@ export interface TrackContext<Events = AnyEvents>
   readonly track: Track<Events>;
   /** The same as `track[name]`, also for the names `funnel`, `cohort`, `then` and `toJSON`. */
   event<Name extends keyof Events & string>(name: Name): EventHandle<Events[Name]>;
+  /** The trace and the parent of its events, to pass on to objects, queues and other services. */
+  readonly traceparent: string | undefined;
+  /** In a Worker, names the route of the request, such as `/posts/:slug`. */
+  route(pattern: string): void;
+  /** In a Worker, runs the handler of a request or a message, and reports its duration, lines and exception. */
+  observe<Result>(trigger: Trigger, work: () => Result): Promise<Awaited<Result>>;
   /** Runs a statement, with values for `$1`, `$2`, … */
   sql<T = Row>(statement: string, parameters?: readonly Parameter[], options?: QueryOptions): Promise<T[]>;
   /** The newest events that match a search, such as `level:error "timed out"`. */
@@ -41,8 +48,9 @@ export interface TrackContext<Events = AnyEvents>
 const HANDLES_MAX = 1000;
 
 /** `Events` maps the name of each event to the type of its properties. */
-export function createTrackContext<Events = AnyEvents>(options: BridgeOptions): TrackContext<Events> {
+export function createTrackContext<Events = AnyEvents>(options: ContextOptions): TrackContext<Events> {
   const [bridge, connection] = [new StreamBridge(options), new Connection(options)];
+  const invocation = new Invocation(options);
   const handles = new Map<string, EventHandle<AnyProperties>>();
   const event = (name: string): EventHandle<AnyProperties> => {
     const known = handles.get(name);
@@ -66,6 +74,11 @@ export function createTrackContext<Events = AnyEvents>(options: BridgeOptions): 
   return {
     track: track as Track<Events>,
     event: event as TrackContext<Events>["event"],
+    get traceparent() {
+      return traceparentOf(options);
+    },
+    route: (route) => invocation.note({ route }),
+    observe: (trigger, work) => invocation.observe(trigger, work),
     identify: (...call) => bridge.identify(...call),
     sendUnified: (record) => bridge.sendUnified(record),
     sendEvent: (record) => bridge.sendEvent(record),

@@ -16,9 +16,9 @@ export type {
 } from "./analytics.js";
 export { $step } from "./analytics.js";
 export { type BridgeOptions, StreamBridge } from "./bridge.js";
-export { WatershedError } from "./connection.js";
+export { DeliveryError, WatershedError } from "./connection.js";
 export { createTrackContext, type EventHandle, type TrackContext } from "./context.js";
-export { DeliveryError } from "./outbox.js";
+export type { ContextOptions, Trigger } from "./invocation.js";
 export type { Parameter, QueryOptions, SearchOptions } from "./reader.js";
 export type * from "./records.js";
 export type { Gap, SubscribeOptions, Subscription } from "./subscription.js";

@@ -5,10 +5,12 @@
  * caller of `waitUntil` runs a loop of its own, and a loop takes over a request whose time has passed.
  */
 
+import { type Batch, batchOf, type Owner, type Resolve, recordsOf, splitOff } from "./batch.js";
 import { asError, atLeast, Connection, type ConnectionOptions, WatershedError } from "./connection.js";
 import { Writer } from "./json.js";
+import { builtIn, isNode, isPage, isWorker, now, randomHex } from "./platform.js";
 
-export interface BatchOptions extends ConnectionOptions {
+export interface OutboxOptions extends ConnectionOptions {
   /** The most events in a request. The default is 1 000. */
   batchSize?: number | undefined;
   /** The most bytes in a request, unless one event is larger. The default is 1 MiB. */
@@ -19,27 +21,10 @@ export interface BatchOptions extends ConnectionOptions {
   bufferBytes?: number | undefined;
   /** Milliseconds after which a request counts as failed. The default is 10 000. */
   timeout?: number | undefined;
-  /** Receives the events that could not be delivered. The default is `console.error`. */
-  onError?: ((error: DeliveryError) => void) | undefined;
   /** The context of a Worker's invocation or of a Durable Object. It keeps them running until all is sent. */
   ctx?: { waitUntil(work: Promise<unknown>): void } | undefined;
   /** The same as a function. */
   waitUntil?: ((work: Promise<unknown>) => void) | undefined;
-}
-
-/** Events that were not delivered. After a failure without a response, they may have been stored. */
-export class DeliveryError extends WatershedError {
-  override name = "DeliveryError";
-  /** The number of events. */
-  readonly count: number;
-  /** Their JSON. Only `onError` receives it. */
-  readonly records: readonly string[];
-
-  constructor(cause: WatershedError, count: number, records: readonly string[] = []) {
-    super(`${count} not delivered to Watershed: ${cause.message}`, cause.status);
-    this.count = count;
-    this.records = records;
-  }
 }
 
 export const SEGMENT = "/v1/batch";
@@ -50,27 +35,16 @@ const SEGMENT_BYTES_MAX = 500_000;
 const KEEPALIVE_BYTES_MAX = 30_000;
 /** The buffer of a larger record is not kept for the next one. */
 const SPARE_BYTES_MAX = 65_536;
+/** The time in which a record is stored or reported. `waitUntil` ends after 30 seconds. */
+const DEADLINE_MS = isWorker ? 25_000 : Infinity;
+/** The longest wait of a call with the option `background`. */
+const PATIENCE_MS = 1000;
+/** A Worker may have only 50 subrequests. After a burst of eight, records wait so long for others. */
+const SPARING_MS = 2000;
+const BURST_MS = 16_000;
+const DOWN_MAX = 1000;
 
-type Defaults = Record<string, unknown>;
-type Resolve = (result?: Promise<never>) => void;
-
-/** The records of one request. */
-interface Batch {
-  path: string;
-  /** Its position among all batches. Times cannot order them, because each invocation has its own clock. */
-  number: number;
-  /** The time of its first record. */
-  at: number;
-  /** One line for each. */
-  lines: Writer;
-  count: number;
-  /** At the positions of the records whose callers wait. */
-  promises: Promise<void>[];
-  resolvers: Resolve[];
-  /** The `Idempotency-Key`, from the first attempt on. */
-  key: string;
-  retries: number;
-}
+export type Defaults = Record<string, unknown>;
 
 /** A task that sends the batches up to a number. */
 interface Loop {
@@ -92,51 +66,10 @@ interface Receipt {
 }
 
 const errorOf = ({ field, reason }: Reject) => new WatershedError(`${field}: ${reason}`, 400);
-const now = () => Math.floor(performance.now());
 const RESOLVED = Promise.resolve();
-const isPage = "document" in globalThis;
-const isNode = "process" in globalThis && !("WebSocketPair" in globalThis);
 
-/** Hexadecimal digits of random bytes. */
-export function randomHex(bytes: number): string {
-  const digits = (byte: number) => byte.toString(16).padStart(2, "0");
-  return Array.from(crypto.getRandomValues(new Uint8Array(bytes)), digits).join("");
-}
-
-let lastResolve: Resolve;
-function keepResolve(resolve: Resolve): void {
-  lastResolve = resolve;
-}
-
-function batchOf(path: string, number: number, at: number, expectedBytes = 0): Batch {
-  return {
-    path,
-    number,
-    at,
-    lines: new Writer(expectedBytes),
-    count: 0,
-    promises: [],
-    resolvers: [],
-    key: "",
-    retries: 0,
-  };
-}
-
-const recordsOf = (lines: Uint8Array) => new TextDecoder().decode(lines).split("\n").slice(0, -1);
-
-/** Removes the records from a position on, and returns them as a batch. */
-function splitOff(batch: Batch, from: number): Batch {
-  const [rest, lines] = [batchOf(batch.path, batch.number, batch.at), batch.lines.view()];
-  let start = 0;
-  for (let line = 0; line < from; line++) start = lines.indexOf(10, start) + 1;
-  rest.lines.append(lines.subarray(start));
-  rest.count = batch.count - from;
-  rest.promises = batch.promises.splice(from);
-  rest.resolvers = batch.resolvers.splice(from);
-  batch.lines.length = start;
-  batch.count = from;
-  return rest;
-}
+/** The destinations whose last request has failed or is slow, for all clients of an isolate. */
+const down = new Set<string>();
 
 export class Outbox {
   readonly #connection: Connection;
@@ -145,8 +78,8 @@ export class Outbox {
   readonly #flushInterval: number;
   readonly #bufferBytes: number;
   readonly #timeout: number;
-  readonly #onError: (error: DeliveryError) => void;
-  readonly #waitUntil: BatchOptions["waitUntil"];
+  readonly #destination: string;
+  readonly #waitUntil: OutboxOptions["waitUntil"];
 
   /** The first is sent next, or is under way. */
   readonly #queue: Batch[] = [];
@@ -156,7 +89,7 @@ export class Outbox {
   #lastBytes = 0;
   #spare: Writer | undefined;
   #bytes = 0;
-  /** No request starts before this time: one is under way, or has just failed. */
+  /** No request starts before this time, because one is under way. */
   #busyUntil = 0;
   #batches = 0;
   /** The batches up to this number do not wait for further records. */
@@ -166,10 +99,15 @@ export class Outbox {
   readonly #sleepers = new Set<() => void>();
   #space: Promise<void> | undefined;
   #makeSpace = () => {};
-  #lost = 0;
-  #firstLoss: WatershedError | undefined;
+  /** The failures since the last success, and the last one. */
+  #failures = 0;
+  #failure: WatershedError | undefined;
+  /** The end of the delay after it. */
+  #retryAt = 0;
+  /** Each request moves this time on by `SPARING_MS`. */
+  #spentUntil = 0;
 
-  constructor(options: BatchOptions) {
+  constructor(options: OutboxOptions) {
     const { ctx } = options;
     this.#connection = new Connection(options);
     this.#batchSize = atLeast(1, "batchSize", options.batchSize, 1000);
@@ -177,19 +115,40 @@ export class Outbox {
     this.#flushInterval = atLeast(0, "flushInterval", options.flushInterval, 100);
     this.#bufferBytes = atLeast(1, "bufferBytes", options.bufferBytes, 16 << 20);
     this.#timeout = atLeast(1, "timeout", options.timeout, 10_000);
-    this.#onError = options.onError ?? ((error) => console.error(error.message));
-    this.#waitUntil = ctx ? (work) => ctx.waitUntil(work) : options.waitUntil;
+    const ofRuntime = isWorker ? builtIn<OutboxOptions>("cloudflare:workers")?.waitUntil : undefined;
+    this.#waitUntil = ctx ? (work) => ctx.waitUntil(work) : (options.waitUntil ?? ofRuntime);
+    this.#destination = `${options.url} ${options.key} ${options.tenant}`;
   }
 
-  /** Sends a record without waiting for others. Resolves when it is stored. */
-  deliver(path: string, record: object, defaults?: Defaults): Promise<void> {
-    const stored = new Promise<void>(keepResolve);
-    this.add(path, record, defaults, stored, lastResolve);
-    return stored;
+  /** Whether it saves subrequests. */
+  isSparing(): boolean {
+    return isWorker && this.#spentUntil - now() > BURST_MS;
   }
 
-  /** Adds a record, with the members of `defaults` that it lacks. */
-  add(path: string, record: object, defaults?: Defaults, stored?: Promise<void>, resolve?: Resolve): void {
+  /** Waits for `work` for as long as a handler can, and never rejects. */
+  briefly(work: Promise<void>): Promise<void> {
+    if (work === RESOLVED || down.has(this.#destination)) return RESOLVED;
+    return new Promise((resolve) => {
+      const timer = setTimeout(() => resolve(this.#markDown()), PATIENCE_MS);
+      const end = () => resolve(clearTimeout(timer));
+      work.then(end, end);
+    });
+  }
+
+  #markDown(): void {
+    if (down.size >= DOWN_MAX) down.clear();
+    down.add(this.#destination);
+  }
+
+  /** Adds a record, with the members of `defaults` that it lacks. One with a promise waits for no others. */
+  add(
+    owner: Owner,
+    path: string,
+    record: object,
+    defaults?: Defaults,
+    stored?: Promise<void>,
+    resolve?: Resolve,
+  ): void {
     // A getter of the record may add another one meanwhile.
     const line = this.#spare ?? new Writer();
     this.#spare = undefined;
@@ -201,7 +160,7 @@ export class Outbox {
         throw new WatershedError(`${this.#bytes + line.length} bytes would wait, ${limit}`);
       }
     } catch (thrown) {
-      this.#lose(asError(thrown), [recordsOf(line.view())[0] ?? ""], [stored], [resolve]);
+      reject(owner.lose(asError(thrown), [recordsOf(line.view())[0] ?? ""]), stored, resolve);
       return;
     }
     if (line.length < SPARE_BYTES_MAX) this.#spare = line;
@@ -214,6 +173,7 @@ export class Outbox {
       this.#queue.push(batch);
     }
     const position = batch.count++;
+    batch.owners.push(owner);
     if (batch.count >= this.#batchSize) this.#open.delete(path);
     batch.lines.append(line.view());
     this.#lastBytes = batch.lines.length;
@@ -231,7 +191,7 @@ export class Outbox {
   #cover(at: number, isAwaited: boolean): void {
     const latest = this.#loop;
     // The caller may be another invocation than the loop's, and the runtime ends one that waits without a timer.
-    if (latest && (!this.#waitUntil || !latest.hasStarted || (latest.at === at && !isAwaited))) {
+    if (latest && (!(isWorker || this.#waitUntil) || !latest.hasStarted || (latest.at === at && !isAwaited))) {
       latest.until = this.#batches;
       return;
     }
@@ -251,13 +211,10 @@ export class Outbox {
     return this.#space;
   }
 
-  async flush(): Promise<void> {
+  /** Resolves when all records so far are stored or reported. */
+  flush(): Promise<void> {
     this.#urgentUntil = this.#batches;
-    await this.#run({ until: this.#batches, at: 0, hasStarted: false });
-    const [lost, cause] = [this.#lost, this.#firstLoss];
-    this.#lost = 0;
-    this.#firstLoss = undefined;
-    if (cause) throw new DeliveryError(cause, lost);
+    return this.#run({ until: this.#batches, at: 0, hasStarted: false });
   }
 
   /** Whether a batch need not wait for further records. A full one does not wait for an earlier one of another path. */
@@ -274,8 +231,16 @@ export class Outbox {
 
   /** Sends the first batch, or waits until something changes. */
   async #step(batch: Batch): Promise<void> {
-    const wait = Math.max(this.#busyUntil, this.#isDue(batch) ? 0 : batch.at + this.#flushInterval) - now();
-    if (wait <= 0) return this.#attempt(batch);
+    const interval = Math.min(Math.max(this.#flushInterval, this.isSparing() ? SPARING_MS : 0), DEADLINE_MS / 2);
+    // An attempt needs some time before the deadline.
+    const isLate = Math.max(this.#retryAt, now()) + PATIENCE_MS > batch.at + DEADLINE_MS;
+    const wait =
+      Math.max(this.#busyUntil, isLate ? 0 : this.#retryAt, this.#isDue(batch) ? 0 : batch.at + interval) - now();
+    if (wait <= 0) {
+      if (this.#open.get(batch.path) === batch) this.#open.delete(batch.path);
+      if (!isLate) return this.#attempt(batch);
+      return this.#finish(batch, this.#failure ?? new WatershedError(`no response within ${DEADLINE_MS} ms`));
+    }
     let timer: ReturnType<typeof setTimeout> | undefined;
     let wake = () => {};
     await new Promise<void>((resolve) => {
@@ -293,18 +258,19 @@ export class Outbox {
 
   async #attempt(batch: Batch): Promise<void> {
     const { path } = batch;
-    if (this.#open.get(path) === batch) this.#open.delete(path);
+    const timeout = Math.min(this.#timeout, batch.at + DEADLINE_MS - now());
+    this.#spentUntil = Math.min(Math.max(this.#spentUntil, now()) + SPARING_MS, now() + 2 * BURST_MS);
     batch.key ||= randomHex(16);
     const lines = batch.lines.view();
     // A device's clock may be wrong; the node corrects it with the time of sending.
     const body = isPage && path === SEGMENT ? `{"batch":[${recordsOf(lines)}],"sentAt":${Date.now()}}` : lines;
     const abort = new AbortController();
-    const timer = setTimeout(() => abort.abort(`no response within ${this.#timeout} ms`), this.#timeout);
+    const timer = setTimeout(() => abort.abort(`no response within ${timeout} ms`), timeout);
     const init: RequestInit = { method: "POST", body, signal: abort.signal };
     if (isPage) init.keepalive = lines.length < KEEPALIVE_BYTES_MAX;
     // Node.js otherwise copies the request, in case it has to send it again.
     if (isNode) Object.assign(init, { redirect: "error", window: null });
-    this.#busyUntil = now() + this.#timeout + 1000;
+    this.#busyUntil = now() + timeout + 1000;
     let result: Receipt | WatershedError;
     try {
       const response = await this.#connection.request(path, init, { "idempotency-key": batch.key });
@@ -317,21 +283,27 @@ export class Outbox {
     // Another loop may have taken over and finished.
     if (this.#queue[0] !== batch) return;
     this.#busyUntil = 0;
-    if (result instanceof WatershedError && result.isRetryable && batch.retries < this.#connection.maxRetries) {
-      this.#busyUntil = now() + this.#connection.delay(batch.retries++, result);
-    } else {
-      this.#queue.shift();
-      this.#finish(batch, result);
+    this.#failure = result instanceof WatershedError && result.isRetryable ? result : undefined;
+    if (!this.#failure) {
+      this.#failures = 0;
+      down.delete(this.#destination);
+      return this.#finish(batch, result);
     }
-    if (this.#bytes * 2 <= this.#bufferBytes) {
-      this.#makeSpace();
-      this.#space = undefined;
-    }
+    this.#markDown();
+    if (batch.retries >= this.#connection.maxRetries) return this.#finish(batch, result);
+    // In a Worker, all batches together make few attempts.
+    const delay = isWorker
+      ? this.#connection.delay(this.#failures++, this.#failure, 4, 12_000)
+      : this.#connection.delay(batch.retries, this.#failure);
+    batch.retries++;
+    this.#retryAt = now() + delay;
     this.#wake();
   }
 
+  /** Takes the first batch out of the queue. */
   #finish(batch: Batch, result: Receipt | WatershedError): void {
-    const { path, count, lines, promises, resolvers } = batch;
+    this.#queue.shift();
+    const { path, count, lines, owners, promises, resolvers } = batch;
     const records = result instanceof WatershedError || result.rejected ? recordsOf(lines.view()) : [];
     if (result instanceof WatershedError) {
       if (result.status === 413 && count > 1) {
@@ -339,41 +311,39 @@ export class Outbox {
         const second = splitOff(batch, count >> 1);
         this.#queue.unshift(splitOff(batch, 0), second);
       } else {
-        this.#lose(result, records, promises, resolvers);
+        for (const owner of new Set(owners)) {
+          const error = owner.lose(
+            result,
+            records.filter((_, at) => owners[at] === owner),
+          );
+          for (let at = 0; at < count; at++) if (owners[at] === owner) reject(error, promises[at], resolvers[at]);
+        }
       }
     } else if (path === TAIL) {
       // A record of a tail can have several events, so a position names none.
       const [first] = result.rejects;
-      if (first) this.#lose(errorOf(first), Array(result.rejected).fill(""), [], []);
+      if (first) owners[0]?.lose(errorOf(first), Array(result.rejected).fill(""));
     } else {
       // A response lists ten rejects. The later records have ids, so those that are stored count as retries.
-      const listed = Math.max(0, ...result.rejects.map((reject) => reject.record)) + 1;
+      const listed = Math.max(0, ...result.rejects.map((one) => one.record)) + 1;
       if (result.rejected > result.rejects.length && listed < count) this.#queue.unshift(splitOff(batch, listed));
-      for (const reject of result.rejects) {
-        const at = reject.record;
-        this.#lose(errorOf(reject), records.slice(at, at + 1), [promises[at]], [resolvers[at]]);
+      for (const one of result.rejects) {
+        const at = one.record;
+        reject(owners[at]?.lose(errorOf(one), records.slice(at, at + 1)), promises[at], resolvers[at]);
       }
       for (const resolve of resolvers) resolve?.();
     }
     this.#bytes -= lines.length;
-  }
-
-  #lose(
-    cause: WatershedError,
-    records: string[],
-    promises: (Promise<void> | undefined)[],
-    resolvers: (Resolve | undefined)[],
-  ): void {
-    const error = new DeliveryError(cause, records.length, records);
-    this.#lost += records.length;
-    this.#firstLoss ??= cause;
-    // `onError` has it too, so a call that is not awaited must not end the process.
-    for (const stored of promises) stored?.catch(() => {});
-    for (const resolve of resolvers) resolve?.(Promise.reject(error));
-    try {
-      this.#onError(error);
-    } catch (thrown) {
-      console.error(thrown);
+    if (this.#bytes * 2 <= this.#bufferBytes) {
+      this.#makeSpace();
+      this.#space = undefined;
     }
+    this.#wake();
   }
+}
+
+function reject(error: Error | undefined, stored: Promise<void> | undefined, resolve: Resolve | undefined): void {
+  // `onError` has it too, so a call that is not awaited must not end the process.
+  stored?.catch(() => {});
+  resolve?.(Promise.reject(error));
 }

@@ -13,6 +13,14 @@ export interface Identity {
   sessionId?: string | undefined;
 }
 
+/** The application that events come from. */
+export interface Service {
+  name?: string | undefined;
+  /** Its release. */
+  version?: string | undefined;
+  environment?: string | undefined;
+}
+
 /** The parts of a `track` or `identify` call that are not properties. */
 export interface MessageOptions extends Identity {
   /** Calls with the same id within ten minutes are stored once. */

@@ -2,5 +2,5 @@
 
 declare module "cloudflare:workers" {
   /** Older runtimes lack it. */
-  export const tracing: import("./bridge.js").Tracing | undefined;
+  export const tracing: import("./calls.js").Tracing | undefined;
 }

@@ -1,6 +1,24 @@
 /** @file One line to copy for each source. */
 import { shellQuote } from "../../ui/copy.js";
 
+/** @param {string} url @param {string} tenant */
+const worker = (url, tenant) => `import { createTrackContext } from "watershed-client";
+import { joinTrace } from "watershed-client/workers";
+
+export default {
+  fetch(request, env, ctx) {
+    const $ = createTrackContext({
+      url: ${JSON.stringify(url)}, key: env.WATERSHED_KEY,${tenant && ` tenant: ${JSON.stringify(tenant)},`} service: { name: "shop" },
+      ctx, background: true, tail: false, traceparent: joinTrace(request), userId: "u1",
+    });
+    return $.observe(request, async () => {
+      console.log("a new user");
+      await $.track.Signup({ plan: "pro" });
+      return new Response("welcome");
+    });
+  },
+};`;
+
 /** @param {{ http: string, grpc: string, tenant: string, needsKey: boolean }} server */
 export function sources({ http, grpc, tenant, needsKey }) {
   const headers =
@@ -41,6 +59,16 @@ export function sources({ http, grpc, tenant, needsKey }) {
       name: "Database changes",
       hint: "Debezium, wal2json or plain",
       line: post("cdc", { operation: "INSERT", table: "orders", primaryKey: "1", after: { id: 1 } }),
+    },
+    {
+      name: "TypeScript client",
+      hint: "For Workers, Node.js and browsers",
+      line: `npm install "./$(npm pack --silent ${http}/watershed-client.tgz)"`,
+    },
+    {
+      name: "Cloudflare Worker",
+      hint: needsKey ? "With that client, and an ingest key in the secret WATERSHED_KEY" : "With that client",
+      line: worker(http, tenant),
     },
     {
       name: "Workers Tail",

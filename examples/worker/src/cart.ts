@@ -1,38 +1,44 @@
 /** The cart of one user. */
 
 import { DurableObject } from "cloudflare:workers";
-import { joinTrace } from "watershed-client/workers";
-import { connect, type Settings } from "./watershed";
+import { type Caller, connect } from "./watershed";
 
 const PRICE = 12.5;
+const ABANDONED_MS = 10_000;
 
-export class Cart extends DurableObject<Settings> {
-  constructor(ctx: DurableObjectState, env: Settings) {
-    super(ctx, env);
-    ctx.storage.sql.exec("CREATE TABLE IF NOT EXISTS items (id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT)");
+export class Cart extends DurableObject {
+  add(item: string, caller: Caller) {
+    const $ = connect(this.ctx, caller);
+    return $.observe("Cart.add", async () => {
+      const count = this.#store(item);
+      $.sendEvent({ verb: "item.added", source: `carts/${caller.userId}`, data: { item, count } });
+      this.ctx.storage.kv.put("user", caller.userId);
+      await this.ctx.storage.setAlarm(Date.now() + ABANDONED_MS);
+    });
   }
 
-  add(user: string, item: string, caller: string): number {
-    const $ = connect(this.env, this.ctx, joinTrace(caller));
-    const insert = "INSERT INTO items (name) VALUES (?) RETURNING id";
-    const { id } = this.ctx.storage.sql.exec<{ id: number }>(insert, item).one();
-    if (item === "wool") console.warn("stock low:", item);
-    // Each cart numbers its events from 1.
-    $.sendEvent({ id, verb: "item.added", source: `carts/${user}`, actor: user, data: { item } });
-    return id;
+  alarm() {
+    const $ = connect(this.ctx, { userId: this.ctx.storage.kv.get("user") });
+    return $.observe("Cart.alarm", () => $.track["Cart Abandoned"]());
   }
 
-  /** Returns the total, or 0 if nothing was ordered. */
-  checkout(user: string, caller: string): number {
-    const $ = connect(this.env, this.ctx, joinTrace(caller));
-    const action = { id: crypto.randomUUID(), verb: "checkout", target: `carts/${user}`, actor: user };
-    const total = this.ctx.storage.sql.exec("DELETE FROM items RETURNING id").toArray().length * PRICE;
-    if (total === 0) {
-      $.sendAction({ ...action, status: "failed", error: new RangeError("the cart is empty") });
-    } else {
-      $.sendAction({ ...action, status: "completed" });
-      $.sendEvent({ verb: "order.placed", source: action.target, actor: user, actionId: action.id, data: { total } });
-    }
-    return total;
+  /** Returns the total. */
+  empty(caller: Caller) {
+    return connect(this.ctx, caller).observe("Cart.empty", async () => {
+      const total = this.#count() * PRICE;
+      this.ctx.storage.kv.delete("count");
+      await this.ctx.storage.deleteAlarm();
+      return total;
+    });
+  }
+
+  #count(): number {
+    return this.ctx.storage.kv.get("count") ?? 0;
+  }
+
+  #store(item: string): number {
+    if (item === "wool") console.log({ level: "warn", message: "stock low", item });
+    this.ctx.storage.kv.put("count", this.#count() + 1);
+    return this.#count();
   }
 }

@@ -1,83 +1,77 @@
 /** A shop without sign-in: each request names its user. */
 
-import { $step, type Subscription } from "watershed-client";
-import { joinTrace } from "watershed-client/workers";
-import type { Cart } from "./cart";
-import { connect, type Settings } from "./watershed";
+import { env } from "cloudflare:workers";
+import { Hono } from "hono";
+import { routePath } from "hono/route";
+import { page } from "./page";
+import { type Caller, connect } from "./watershed";
 
 export { Cart } from "./cart";
 
-interface Env extends Settings {
-  CART: DurableObjectNamespace<Cart>;
+const SLOW_BANK_MS = 1200;
+
+async function charge(card: string): Promise<void> {
+  if (card === "expired") throw new RangeError("the card has expired");
+  if (card === "slow") await scheduler.wait(SLOW_BANK_MS);
 }
 
-function priceOf(coupon: string): number {
-  throw new TypeError(`no price for the coupon ${coupon}`);
+async function mail({ userId }: Caller): Promise<void> {
+  await scheduler.wait(10);
+  console.log("receipt for", userId);
+  if (`${userId}`.startsWith("guest")) throw new TypeError("a guest has no address");
 }
 
-/** One line of text for each event. */
-async function follow(subscription: Subscription): Promise<Response> {
-  await subscription.ready;
-  const events = subscription[Symbol.asyncIterator]();
-  const line = (text: string) => new TextEncoder().encode(`${text}\n`);
-  const body = new ReadableStream({
-    start: (lines) => lines.enqueue(line("following")),
-    async pull(lines) {
-      const { done, value } = await events.next();
-      if (done) lines.close();
-      else lines.enqueue(line(`${value.event_name} ${value.actor_id}`));
-    },
-    cancel: subscription.close,
+const cartOf = ({ userId }: Caller) => env.CART.getByName(`${userId}`);
+const app = new Hono<{ Variables: { $: ReturnType<typeof connect>; caller: Caller } }>();
+
+app.use(async (c, next) => {
+  const user = { userId: c.req.header("x-user"), sessionId: c.req.header("x-session") };
+  const $ = connect(c.executionCtx, { ...user, traceparent: c.req.header("traceparent") });
+  $.route(routePath(c, -1));
+  c.set("$", $);
+  c.set("caller", { ...user, traceparent: $.traceparent });
+  await $.observe(c.req.raw, async () => {
+    await next();
+    return c.res;
   });
-  return new Response(body, { headers: { "content-type": "text/plain", "content-encoding": "identity" } });
-}
+});
+
+app.get("/", (c) => c.html(page(env.WATERSHED_URL)));
+
+app.post("/signup", async (c) => {
+  await c.var.$.track.Signup({ plan: "pro" });
+  return c.text("welcome");
+});
+
+app.post("/cart/:item", async (c) => {
+  await cartOf(c.var.caller).add(c.req.param("item"), c.var.caller);
+  return c.text("added");
+});
+
+app.post("/checkout/:card", async (c) => {
+  await c.var.$.track.Checkout();
+  await charge(c.req.param("card"));
+  return c.text("please confirm");
+});
+
+app.post("/confirm", async (c) => {
+  const total = await cartOf(c.var.caller).empty(c.var.caller);
+  await env.RECEIPTS.send(c.var.caller);
+  await c.var.$.track.Purchase({ total });
+  return c.text(`paid ${total}`);
+});
 
 export default {
-  async fetch(request, env, ctx) {
-    const traceparent = joinTrace(request);
-    const $ = connect(env, ctx, traceparent);
-    const { pathname, searchParams } = new URL(request.url);
-    const userId = searchParams.get("user") ?? "ada";
-    const cart = env.CART.getByName(userId);
-
-    switch (pathname) {
-      case "/signup":
-        console.log("new user", userId);
-        await $.track.Signup({ userId, plan: "pro" });
-        return new Response("welcome\n");
-      case "/add": {
-        const items = searchParams.getAll("item");
-        const ids = await Promise.all(items.map((item) => cart.add(userId, item, traceparent)));
-        // Without `await`, the response does not wait for Watershed.
-        if (ids[0] === 1) $.track.Activation({ userId, item: items[0] });
-        return Response.json(ids);
-      }
-      case "/checkout": {
-        const total = await cart.checkout(userId, traceparent);
-        if (total === 0) return new Response("the cart is empty\n", { status: 409 });
-        $.track.Purchase({ userId, total });
-        return Response.json({ total, trace: traceparent.split("-")[1] });
-      }
-      case "/coupon":
-        try {
-          return Response.json(priceOf("SPRING"));
-        } catch (error) {
-          console.error("coupon failed:", error);
-          return new Response("try again later\n", { status: 500 });
-        }
-      case "/crash":
-        throw new Error("the shop is closed");
-      case "/live":
-        return follow($.subscribe({ topics: ["track.**"] }));
-      case "/report":
-        return Response.json({
-          signups: await $.track.Signup.count().since("7d"),
-          revenue: await $.track.Purchase.sum("total").since("7d"),
-          funnel: await $.track.funnel([$step("Signup"), $step("Activation"), $step("Purchase")]).within("7d"),
-          cohorts: await $.track.cohort({ anchor: "Signup", activity: "Purchase", periods: 12, granularity: "week" }),
-        });
-      default:
-        return new Response("not found\n", { status: 404 });
-    }
+  fetch: app.fetch,
+  async queue(batch, _env, ctx) {
+    const handle = (message: Message<Caller>) => {
+      const $ = connect(ctx, message.body);
+      const sent = $.observe(batch, async () => {
+        await mail(message.body);
+        await $.track["Receipt Sent"]();
+      });
+      return sent.catch(() => message.retry());
+    };
+    await Promise.all(batch.messages.map(handle));
   },
-} satisfies ExportedHandler<Env>;
+} satisfies ExportedHandler<Cloudflare.Env, Caller>;

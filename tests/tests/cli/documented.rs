@@ -211,10 +211,13 @@ fn programs_for_the_released_clients_are_unchanged() {
         ("clients/typescript/test/reading.test.mjs", 0x389e_289d),
         ("clients/typescript/test/sending.test.mjs", 0x0829_d127),
         ("clients/typescript/test/types.ts", 0xd6e5_9ceb),
-        ("examples/worker/src/cart.ts", 0x783c_2f6e),
-        ("examples/worker/src/shop.ts", 0x1f65_ba77),
-        ("examples/worker/src/tail.ts", 0x6e56_7dc2),
-        ("examples/worker/src/watershed.ts", 0x04bf_c930),
+        ("tests/foreign/released_worker/src/cart.ts", 0x783c_2f6e),
+        ("tests/foreign/released_worker/src/shop.ts", 0x1f65_ba77),
+        ("tests/foreign/released_worker/src/tail.ts", 0x6e56_7dc2),
+        (
+            "tests/foreign/released_worker/src/watershed.ts",
+            0x04bf_c930,
+        ),
     ];
     for (file, checksum) in released {
         let source = std::fs::read(format!("{ROOT}/{file}")).unwrap();

@@ -1,4 +1,4 @@
-//! `examples/worker` in `workerd`, with the packed TypeScript client: its true figures appear in the views.
+//! The example of release 0.1.3 in `workerd`, with the packed TypeScript client: its true figures appear in the views.
 
 use serde_json::{Value, json};
 use watershed_tests::server::Server;

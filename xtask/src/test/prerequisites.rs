@@ -121,13 +121,16 @@ pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
             unpacked::VALKEY,
             "test(=console::long::desk) | test(=console::long::desk_sentry)",
         ),
-        (unpacked::NODE_22, "test(=console::long::desk_sentry)"),
         (
             unpacked::JAEGER,
             "test(=reading::jaeger::long::ui_shows_search_trace_and_dependencies)",
         ),
     ];
     let gate = [
+        (
+            unpacked::NODE_22,
+            "test(=console::workers) | test(=scripts::workers_outage) | test(=console::long::desk_sentry)",
+        ),
         (unpacked::PROMETHEUS, NEED_PROMETHEUS),
         (unpacked::ALERTMANAGER, NEED_ALERTMANAGER),
     ];

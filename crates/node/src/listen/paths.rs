@@ -16,7 +16,7 @@ pub(super) fn is_probe(path: &str) -> bool {
 pub(super) fn is_ingest(path: &str) -> bool {
     OTLP.contains(&path)
         || registry::by_path(path).is_some()
-        || path == "/snippet.js"
+        || ["/snippet.js", "/watershed-client.tgz"].contains(&path)
         || (path.starts_with("/v1/projects/") && path.ends_with("/settings"))
 }
 

@@ -37,6 +37,7 @@ const TABLE: &[Endpoint] = &[
     get("/metrics", Metrics),
     get("/openapi.json", Public),
     get("/snippet.js", Public),
+    get("/watershed-client.tgz", Public),
     get("/v1/projects/{write_key}/settings", Public),
     get("/", Public),
     get("/console", Public),

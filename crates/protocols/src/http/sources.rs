@@ -25,6 +25,9 @@ use crate::patience::{admitted, retried};
 use crate::preview::Preview;
 use crate::{headers, inbound};
 
+const GZIP: &str = "application/gzip";
+/// It is checked in, so that Cargo alone builds a node. `cargo xtask lint` compares it with its sources.
+const PACKAGE: &[u8] = include_bytes!("../../../../clients/typescript/watershed-client.tgz");
 const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
 
 /// The outcome of a request.
@@ -64,11 +67,25 @@ impl Part for Script {
     }
 }
 
+struct Package;
+
+impl Part for Package {
+    fn describe(draft: &mut Draft<'_>) {
+        draft.response(
+            GZIP,
+            serde_json::json!({ "type": "string", "format": "binary" }),
+        );
+    }
+}
+
 pub(super) fn script_route() -> Vec<Route> {
     let route = openapi::get("/snippet.js", script)
         .named("getSnippet", "Get the script for web pages")
         .about("It sends the events of a page to this node (`docs/browser.md`).");
-    openapi::tagged("Ingest", [route])
+    let client = openapi::get("/watershed-client.tgz", package)
+        .named("getClientPackage", "Get the TypeScript client")
+        .about("A package for `npm install`, of this node's version (`docs/workers.md`).");
+    openapi::tagged("Ingest", [route, client])
 }
 
 pub(super) fn routes() -> Router<Context> {
@@ -115,6 +132,14 @@ async fn script() -> Typed<Script> {
         CACHE_CONTROL,
         HeaderValue::from_static("public, max-age=3600"),
     );
+    Typed::new(response)
+}
+
+async fn package() -> Typed<Package> {
+    let mut response = answer::respond(StatusCode::OK, GZIP, PACKAGE);
+    response
+        .headers_mut()
+        .insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
     Typed::new(response)
 }
 

@@ -34,6 +34,7 @@ fn archive_deb_and_image_work_in_an_empty_root() {
     let deb = format!(
         "mkdir -p root/var/lib/dpkg; {LIBRARIES}
         dpkg --root=$PWD/root --log=dpkg.log --force-depends --force-script-chrootless --path-include='*' --install watershed_*.deb
+        cmp root/usr/share/watershed/watershed-client.tgz watershed-client-*.tgz
         zgrep -q vertical root/usr/share/man/man1/watershed-query.1.gz
         user=$(sed -n s/^User=//p root/usr/lib/systemd/system/watershed.service)
         grep -q ^$user:.*:/var/lib/watershed: root/etc/passwd

@@ -1,0 +1,1 @@
+export { default } from "watershed-client/tail";
