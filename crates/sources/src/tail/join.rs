@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde_json::value::RawValue;
 use watershed_schema::{Column, EventType};
 
-use super::console::Position;
+use super::console::{self, Mark, Position};
 use super::invocation::Invocation;
 use super::notes::Notes;
 use super::script::Script;
@@ -75,6 +75,10 @@ impl<'a> Invocations<'a> {
     /// Adds the row of an event, and keeps its part of a span.
     pub(super) fn add(&mut self, record: &Object<'a>, rows: &mut Rows<'_>) -> Result<(), Fault> {
         let event = Event::of(record)?;
+        // A Tail Worker that does not read the notes passes them on. No erasure would find their ids.
+        if event.kind == "log" && matches!(console::mark(&event.body), Some(Mark::Notes(..))) {
+            return Ok(());
+        }
         let (mut alone, script) = (Joined::default(), event.script()?);
         let has_space = self.by_id.len().max(self.spans) < JOINED_MAX;
         let joined = match &event.invocation {

@@ -211,6 +211,14 @@ fn exception_belongs_to_the_message_or_call_that_threw_it() {
 }
 
 #[test]
+fn streamed_note_is_not_stored() {
+    let mut line = note("1", &json!({"user": {"userId": "ada"}}));
+    line["type"] = "log".into();
+    let event = json!({"invocationId": "i", "event": line});
+    assert!(rows(PATH, &event.to_string()).is_empty());
+}
+
+#[test]
 fn zeros_are_times_only_in_a_deployed_script() {
     for (version, expected) in [("null", "-|-"), (r#"{"id":"v7"}"#, "0|0")] {
         let more = format!(r#","cpuTime":0,"wallTime":0,"scriptVersion":{version}"#);
