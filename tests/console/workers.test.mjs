@@ -199,6 +199,19 @@ test("the script keeps a request's own traceparent, and adds none for other orig
   );
 });
 
+test("the script leaves headers from an iterator in the request", async (t) => {
+  const { server } = await node(t);
+  const script = `export default { fetch: ({ url, headers }) => new Response(
+    headers.get("x-own") ?? '<script src="${server.http}/snippet.js" ' + url.split("?")[1] + "></script>",
+    { headers: { "content-type": "text/html" } }) }`;
+  const { origin } = await startWorker(t, server.http, { script });
+  for (const attribute of ["", "data-trace"]) {
+    await page.goto(`${origin}/?${attribute}`);
+    const call = async () => (await fetch("/", { headers: new Map([["x-own", "kept"]]).entries() })).text();
+    assert.equal(await page.evaluate(call), "kept");
+  }
+});
+
 test("Add data installs the client from the node, and its Worker is that of the manual", async (t) => {
   const { server, expect } = await node(t);
   await visit(page, server, "start");

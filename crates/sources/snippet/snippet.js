@@ -12,8 +12,7 @@
   const tag = d.currentScript || d.querySelector('script[src*="snippet.js"]')
   const early = w.watershed || []
   if (!tag || !Array.isArray(early)) return
-  const KEY = "watershed.", HEADER = "traceparent"
-  const TICK_MS = 5e3
+  const KEY = "watershed.", HEADER = "traceparent", TICK_MS = 5e3
   const { endpoint, key: writeKey, replay, mask, keep: harmless = "", off = "", pageParams = "", console: levels,
     service: serviceName, release, environment, trace } = tag.dataset
   const service = serviceName || release || environment ? { name: serviceName, version: release, environment } : undefined
@@ -158,8 +157,7 @@
   // Takes the ids for a timing from the last 200 requests with a traceparent.
   const idsOf = (e) => {
     const gap = (one) => (one[1] - e.startTime) ** 2
-    const [best] = traced.filter((one) => one[0] === e.name).sort((a, b) => gap(a) - gap(b))
-    return best?.splice(0)[2]
+    return traced.filter((one) => one[0] === e.name).sort((a, b) => gap(a) - gap(b))[0]?.splice(0)[2]
   }
   const flushAll = () => {
     for (const entry of held.splice(0)) push("snippet", entry)
@@ -361,7 +359,8 @@
       const own = new TypeError("Failed to fetch")
       Error.captureStackTrace?.(own, watched)
       const [input, options] = given
-      const sent = attempt(() => new Headers(options?.headers || input.headers).get(HEADER))
+      // An iterator can be read only once.
+      const sent = attempt(() => !options?.headers?.next && new Headers(options?.headers || input.headers).get(HEADER))
       const end = begin("fetch", input?.url || input, options?.method || input?.method, sent, (id) => {
         given = [new Request(...given)]
         given[0].headers.set(HEADER, id)
