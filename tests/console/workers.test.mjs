@@ -168,6 +168,31 @@ test("with streamingTails, the outgoing calls of concurrent messages stay apart"
   );
 });
 
+for (const tail of [undefined, "streamingTails"])
+  test(`with ${tail ?? "no tail"}, an error in overlapping calls of an object names its own person`, async (t) => {
+    const { server, expect } = await node(t);
+    const script = bundle(`${IMPORTS} import { DurableObject } from "cloudflare:workers";
+      export class Cart extends DurableObject {
+        begun = 0;
+        add(userId) {
+          const traceparent = joinTrace("00-" + userId.repeat(32) + "-" + userId.repeat(16) + "-01");
+          const options = { url: this.env.WATERSHED_URL, tail: this.env.HAS_TAIL, ctx: this.ctx, userId, traceparent };
+          return createTrackContext(options).observe("Cart.add", async () => {
+            for (this.begun++; this.begun < (userId < "3" ? 3 : 5); ) await scheduler.wait(5);
+            if (userId < "3") throw (this.begun++, new Error("no"));
+          });
+        }
+      }
+      export default { fetch: (request, env) => Promise.allSettled([..."123"].map((user) =>
+        scheduler.wait(user * 40).then(() => env.CART.getByName("a").add(user)))).then(() => new Response()) }`);
+    await (await startWorker(t, server.http, { script, tail, durableObjects: shop.durableObjects })).post("/");
+    await expect("SELECT count(*) FROM events WHERE event_name = 'Cart.add'", ["3"]);
+    await expect("SELECT DISTINCT left(trace_id, 2), actor_id FROM events WHERE error_message = 'no'", [
+      "11 1",
+      "22 2",
+    ]);
+  });
+
 test("the script keeps a request's own traceparent, and adds none for other origins", async (t) => {
   const { server, expect } = await node(t);
   const html = `<script src="${server.http}/snippet.js" data-trace></script>`;

@@ -105,13 +105,17 @@ export class Stream {
   }
 
   #mark({ isStart, traceparent, parent, notes }: Call & { isStart: boolean }, line: StreamEvent): void {
+    const [, traceId, spanId] = traceparent.split("-");
+    const moved = { traceId, spanId, parent, timestamp: line.timestamp, notes: { ...this.#base.notes } };
     if (isStart && this.#calls.size < HELD_MAX) {
-      const [, traceId, spanId] = traceparent.split("-");
-      const moved = { traceId, spanId, parent, timestamp: line.timestamp, notes: { ...this.#base.notes } };
       this.#calls.set(traceparent, spanId === line.spanContext.spanId ? this.#base : moved);
     }
-    this.#current = this.#calls.get(traceparent) ?? this.#current;
+    // The runtime reports the lines of an object's concurrent calls with the call that arrived last.
+    const known = this.#calls.get(traceparent);
+    if (spanId) this.#current = known ?? moved;
     Object.assign((this.#current ?? this.#base).notes, notes);
+    if (spanId && !known && notes?.error)
+      this.#sendAlone({ ...line, event: { ...notes.error, type: "exception" } }, undefined);
     if (isStart) this.#start();
   }
 
