@@ -29,6 +29,19 @@ pub(super) struct Value<'t> {
 }
 
 impl Value<'_> {
+    fn requests<'de, A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
+        let mut is_empty = true;
+        loop {
+            watershed_work::spend(watershed_work::ITEM_STEPS);
+            let transcoder = &mut *self.transcoder;
+            match list.next_element_seed(Value { transcoder, ..self })? {
+                Some(()) => is_empty = false,
+                None if is_empty => return self.mismatch("an empty array"),
+                None => return Ok(()),
+            }
+        }
+    }
+
     #[cold]
     fn mismatch<E: Error>(self, found: impl fmt::Display) -> Result<(), E> {
         match self.expected {
@@ -99,6 +112,9 @@ impl<'de> Visitor<'de> for Value<'_> {
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
+        if let Expected::Request(_) = self.expected {
+            return self.requests(list);
+        }
         let Expected::List(field) = self.expected else {
             IgnoredAny.visit_seq(list)?;
             return self.mismatch("an array");
