@@ -18,6 +18,7 @@ pub mod do_action;
 pub mod do_event;
 mod ids;
 mod json;
+mod level;
 pub mod members;
 pub mod native;
 pub mod native_json;
@@ -42,6 +43,7 @@ mod time_unit;
 mod trace_context;
 mod visit;
 pub mod web_vitals;
+mod workload;
 
 pub use context::{Context, RecordLimits};
 pub use origin::Origin;

@@ -90,8 +90,8 @@ pub fn transform(
     })
 }
 
-/// Decodes one export request in JSON, or one per line. The events equal those of the same
-/// request in protobuf.
+/// Decodes one export request in JSON, an array of them, or one per line. The events equal those of
+/// the same request in protobuf.
 ///
 /// # Errors
 /// [`InvalidRequest`] with line and column if the text is not such a request.
@@ -116,7 +116,7 @@ pub(crate) fn transform_any(
 ) -> Result<Transformed, InvalidRequest> {
     // Protobuf starts with the tag 0x0a, which is also a line feed.
     match (request, request.trim_ascii_start()) {
-        ([b'\n', ..], [b'{', ..]) => transform_json(signal, request, context)
+        ([b'\n', ..], [b'{' | b'[', ..]) => transform_json(signal, request, context)
             .or_else(|_not_json| transform(signal, request, context)),
         ([] | [b'\n', ..], _) => transform(signal, request, context),
         _ => transform_json(signal, request, context),
@@ -154,7 +154,7 @@ fn walk_resource(
     }
     let records = std::cell::LazyCell::new(|| signal.descriptor().records_in_field(1, message));
     let header = truncate::shared(group.header, &descriptor::RESOURCE, || *records, work)?;
-    let resource = Resource::of(&header, group.schema_url, work)?;
+    let resource = Resource::of(&header, group.schema_url, signal.event_type(), work)?;
     for message in group.members() {
         let group = Group::of(message)?;
         work.unknown_field("a scope group", group.unknown);

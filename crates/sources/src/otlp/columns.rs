@@ -97,6 +97,10 @@ impl<'a> Columns<'a> {
             .position(|choice| choice.column == column)
     }
 
+    pub(super) fn has(&self, column: Column) -> bool {
+        self.position(column).is_some()
+    }
+
     #[inline]
     pub(super) fn text(&self, column: Column) -> Option<&'a str> {
         self.chosen[self.position(column)?].value.text()

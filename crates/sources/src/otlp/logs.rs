@@ -1,9 +1,7 @@
 //! Log records.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
-use serde_json::value::RawValue;
 use watershed_schema::wire::{Fields, Raw};
 use watershed_schema::{Column, EventWriter, payload};
 
@@ -15,7 +13,7 @@ use super::walk::{self, AnyValue};
 use super::work::Work;
 use super::{descriptor, log_ids, truncate};
 use crate::system::EventTime;
-use crate::{Fault, InvalidRequest, normalize, time_unit};
+use crate::{Fault, InvalidRequest, json, level, normalize, time_unit};
 
 #[derive(Default)]
 struct Record<'a> {
@@ -31,19 +29,6 @@ struct Record<'a> {
     span_id: &'a [u8],
     event_name: &'a str,
     unknown: Option<u32>,
-}
-
-/// The level that a message in JSON names at its top level.
-fn level_in(message: &str) -> Option<&'static str> {
-    let object = Some(message).filter(|message| message.starts_with('{'))?;
-    let members: BTreeMap<String, &RawValue> = serde_json::from_str(object).ok()?;
-    let names = ["level", "severity", "log.level", "levelname", "@l"].into_iter();
-    let mut values = names.filter_map(|name| members.get(name));
-    // Pino and Bunyan write 10 for `trace`, up to 60 for `fatal`.
-    values.find_map(|value| match value.get().parse::<i64>() {
-        Ok(number @ 10..=60) => normalize::log_level((number / 10) * 4, ""),
-        _ => normalize::log_level(0, value.get()),
-    })
 }
 
 /// Stores or rejects one record.
@@ -117,6 +102,7 @@ impl<'a> Record<'a> {
             columns.offer(Column::EventName, 0, AnyValue::Text(self.event_name));
         }
         columns.or(Column::EventName, Some("otel.log"));
+        columns.or(Column::ServiceName, scope.workload(&self.attributes));
         columns
     }
 
@@ -157,9 +143,25 @@ impl<'a> Record<'a> {
             row.int(Column::LogLevelNum, self.severity.cast_signed());
         }
         let own = normalize::log_level(self.severity.cast_signed(), self.severity_text);
-        if let Some(level) = own.or_else(|| level_in(message)) {
+        let own = own.or_else(|| self.level_of_attributes());
+        if let Some(level) = own.or_else(|| level::of_line(message)) {
             row.str(Column::LogLevel, level);
         }
+    }
+
+    fn level_of_attributes(&self) -> Option<&'static str> {
+        let fields = self.attributes.iter().map(|one| (one.key, &one.value));
+        level::of_fields(fields, |value| {
+            let number = match *value {
+                AnyValue::Text(name) => return Some(level::Value::Name(name)),
+                AnyValue::Int(number) => number,
+                AnyValue::Double(number) => json::exact_integer(number)?,
+                _ => return None,
+            };
+            // The level of a named event is as likely that of a game or a battery.
+            let is_of_logger = number % 10 == 0 && self.event_name.is_empty();
+            is_of_logger.then_some(level::Value::Number(number))
+        })
     }
 
     /// Text as it is, any other body as its JSON text.

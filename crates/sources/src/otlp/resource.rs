@@ -9,7 +9,7 @@ use super::attributes::{Attributes, copy, count};
 use super::columns::{Columns, Owner};
 use super::walk;
 use super::work::Work;
-use crate::{Context, Fault, InvalidRequest, series, system};
+use crate::{Context, Fault, InvalidRequest, normalize, series, system, workload};
 
 pub(super) const SOURCE: &str = "otel";
 
@@ -17,6 +17,8 @@ pub(super) const SOURCE: &str = "otel";
 pub(super) struct Resource<'a> {
     attributes: Attributes<'a>,
     columns: Columns<'a>,
+    /// The service of log records without one, and its rank.
+    workload: Option<(usize, &'a str)>,
     dropped: u64,
     /// Encoded `EntityRef`s.
     entities: Vec<&'a [u8]>,
@@ -28,6 +30,7 @@ impl<'a> Resource<'a> {
     pub(super) fn of(
         message: &'a [u8],
         schema_url: &'a [u8],
+        event_type: EventType,
         work: &mut Work<'_>,
     ) -> Result<Self, InvalidRequest> {
         let mut resource = Self {
@@ -51,6 +54,9 @@ impl<'a> Resource<'a> {
         }
         work.dropped_attributes(resource.attributes.dropped);
         resource.columns = Columns::of(&resource.attributes, Owner::Resource, &Columns::default());
+        if event_type == EventType::Log && !resource.columns.has(Column::ServiceName) {
+            resource.workload = workload_of(&resource.attributes);
+        }
         Ok(resource)
     }
 }
@@ -110,6 +116,16 @@ impl<'a> Scope<'a> {
         Columns::of(attributes, owner, &self.resource.columns)
     }
 
+    /// The workload that a log record names, unless its resource has a better name for the service.
+    pub(super) fn workload<'r>(&self, attributes: &Attributes<'r>) -> Option<&'r str> {
+        if self.resource.columns.has(Column::ServiceName) {
+            return None;
+        }
+        let (rank, name) = workload_of(attributes)?;
+        let is_better = self.resource.workload.is_none_or(|(other, _)| rank < other);
+        is_better.then_some(name)
+    }
+
     /// The hashes of the resource and of the scope, for the series of points.
     pub(super) fn hashes(&self) -> (u64, u64) {
         let hash = |list: &Attributes<'_>| series::of_attributes(list.iter().map(|one| one.raw));
@@ -145,6 +161,9 @@ impl<'a> Scope<'a> {
         let resource = self.resource;
         system::write_shared(row, context, self.event_type, SOURCE);
         resource.columns.write(row);
+        if let Some((_, name)) = resource.workload {
+            row.str(Column::ServiceName, name);
+        }
         if self.event_type == EventType::Log && !self.name.is_empty() {
             row.str(Column::LogLogger, self.name);
         }
@@ -174,6 +193,13 @@ impl<'a> Scope<'a> {
         }
         count(list, "dropped_attributes_count", self.dropped);
     }
+}
+
+fn workload_of<'a>(attributes: &Attributes<'a>) -> Option<(usize, &'a str)> {
+    (attributes.iter())
+        .filter_map(|one| Some((workload::rank(one.key)?, one.value.text()?)))
+        .filter(|(_, name)| !normalize::is_blank(name))
+        .reduce(|best, next| if next.0 <= best.0 { next } else { best })
 }
 
 fn undecodable(fault: Fault) -> InvalidRequest {

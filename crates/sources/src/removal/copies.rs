@@ -24,6 +24,8 @@ pub(super) enum Link {
     Same,
     /// The same, but the origin may be in another event.
     Remote,
+    /// It has the value of the first equal one, and no relation to the others.
+    First,
     /// It has the JSON of one of them, with all members.
     Mirror,
     /// They are one field where their values are equal.
@@ -188,6 +190,10 @@ impl Table {
     }
 
     fn otlp(&mut self) {
+        let names = ["service.name"].into_iter().chain(crate::workload::NAMES);
+        let of_resource = |name| place("context", ["resource", name]);
+        let origins = names.flat_map(|name| [of_resource(name), place("attributes", [name])]);
+        self.push(Link::First, parsed("service_name"), origins.collect());
         self.add(Link::Same, "log_logger context/scope/name");
         self.add(Link::Mirror, "log_message data/body");
         self.add(Link::Twin, "service_namespace resource_ns");
@@ -332,6 +338,7 @@ impl Table {
              error_stack data/exceptions/stack
              service_name data/event/scriptName
              service_version data/scriptVersion/id data/scriptVersion data/event/scriptVersion/id
+             data/version_tag data/scriptVersion/tag data/event/scriptVersion/tag
              do_class data/entrypoint data/event/entrypoint
              do_id data/durableObjectId data/event/durableObjectId
              rpc_method data/event/rpcMethod

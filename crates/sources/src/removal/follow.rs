@@ -161,7 +161,11 @@ fn follow(copies: &[&'static Copy], steps: &mut Vec<Step<'_>>, facts: &mut Facts
         for copy in copies {
             spend(ITEM_STEPS);
             let next = match copy.link {
-                Link::Same | Link::Remote | Link::Mirror | Link::Twin => same(copy, &step, facts),
+                // The object around an attribute would take the service by way of the attribute's column.
+                Link::First if step.reason != Reason::Named => Vec::new(),
+                Link::Same | Link::Remote | Link::First | Link::Mirror | Link::Twin => {
+                    same(copy, &step, facts)
+                }
                 Link::Part(cut) | Link::Mention(cut) => part(copy, cut, &step, facts),
                 Link::Key => Vec::new(),
             };
@@ -190,7 +194,7 @@ fn same(copy: &'static Copy, step: &Step<'_>, facts: &mut Facts<'_, '_, '_>) -> 
     let is_named = !own.is_empty()
         && step.reason == Reason::Named
         && match copy.link {
-            Link::Twin | Link::Mirror => false,
+            Link::Twin | Link::First | Link::Mirror => false,
             _ if copy.spans_events => true,
             _ => (facts.as_mut()).is_none_or(|event| !event.values(&copy.place).is_empty()),
         };
@@ -311,8 +315,8 @@ impl Event<'_, '_> {
             let is_equal = values
                 .iter()
                 .any(|value| own.iter().any(|own| is_equal(own, value)));
-            if is_equal && std::ptr::eq(place, origin) {
-                return true;
+            if is_equal && (copy.link == Link::First || std::ptr::eq(place, origin)) {
+                return std::ptr::eq(place, origin);
             }
             has_equal |= is_equal;
             first = first.or((!values.is_empty()).then_some(place));

@@ -6,7 +6,7 @@ use serde_json::value::RawValue;
 use watershed_schema::Column;
 
 use crate::json::{self, Loose as _, Object};
-use crate::normalize::log_level;
+use crate::level;
 use crate::rows::Row;
 use crate::trace_context::TraceParent;
 
@@ -59,16 +59,7 @@ fn own_level(line: &Object<'_>) -> Option<&'static str> {
     };
     let text = json::string(last.get()).unwrap_or(last.get().into());
     let fields = text.starts_with('{').then(|| Object::parse(&text))??;
-    let name = ["level", "severity"]
-        .into_iter()
-        .find_map(|name| fields.text(name).or_absent());
-    match fields.int("level").or_absent() {
-        // Pino and Bunyan count in tens, and OpenTelemetry in fours.
-        Some(tens @ (10 | 20 | 30 | 40 | 50 | 60)) if fields.has("msg") => {
-            log_level(tens / 10 * 4, "")
-        }
-        _ => log_level(0, &name?),
-    }
+    level::of_object(&fields, fields.has("msg"))
 }
 
 /// Writes the level, the message, and the first error among the arguments.

@@ -20,6 +20,7 @@ mod otlp_json;
 mod otlp_logs;
 mod otlp_metrics;
 mod otlp_traces;
+mod pod_logs;
 mod prometheus;
 mod redact;
 mod redact_all;

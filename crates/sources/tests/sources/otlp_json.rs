@@ -65,6 +65,21 @@ fn json_and_protobuf_give_the_same_rows() {
 }
 
 #[test]
+fn array_of_requests_gives_the_rows_of_one_request_per_line() {
+    for (path, one, rows) in [
+        ("/v1/traces", TRACES, 3),
+        ("/v1/logs", LOGS, 3),
+        ("/v1/metrics", METRICS, 6),
+    ] {
+        let read = |text: &str| crate::support::rows::rows(path, text);
+        let expected = read(&[one; 3].join("\n"));
+        assert_eq!(expected.len(), rows);
+        assert_eq!(read(&format!("[{one},{one},{one}]")), expected);
+        assert_eq!(read(&format!("\n[{one}]\n{one}\n[{one}]")), expected);
+    }
+}
+
+#[test]
 fn what_json_says_is_what_is_read() {
     let request: ExportTraceServiceRequest = serde_json::from_str(TRACES).unwrap();
     let span = &request.resource_spans[0].scope_spans[0].spans[0];
@@ -90,6 +105,8 @@ fn bad_json_says_where() {
         "",
         "{",
         "[]",
+        "[{}, 1]",
+        "[{}",
         r#"{"resourceSpans": 5}"#,
         r#"{"resourceSpans":[{"scopeSpans":[{"spans":[{"traceId":xyz}]}]}]}"#,
     ];
