@@ -28,6 +28,7 @@ PATTERNS: dict[str, list[tuple[str, str]]] = {
     "times before 1970 in a coarser unit": [(r"cases-all-years: .* AS early", "rows")],
     "orders of unions and after `OFFSET`": [(r"cases-rewrites: .*(OFFSET|UNION ALL.*ORDER BY)", "rows")],
     "statements that were simplified too much": [(r"cases-rewrites: SELECT (DISTINCT a |n \+ 1|to_char|-\(|array_has_all|.*(AS mirrored|coalesce\(nullif|DISTINCT FROM))", VALUES), (r"power\(.*, 0\)", "null")],
+    "fingerprints of errors": [(r"(error|exception)_fingerprint", "rows")],
     "an alias with the name of a computed column": [
         (r'^7679caa .*(shop: .* AS "\w+"|cases-definitions: .* AS http_route).* GROUP BY', "rows"),
         (r'^6d4bc65 .* AS "person_id".* GROUP BY', "rows"),

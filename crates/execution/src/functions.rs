@@ -9,6 +9,7 @@ pub(crate) mod contains;
 pub mod dates;
 pub mod duration;
 mod exact_sum;
+mod failure_number;
 mod grouping;
 pub(crate) mod has_word;
 mod internal;
@@ -33,7 +34,7 @@ use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
 use datafusion::prelude::SessionContext;
 
 pub use cohort_retention::{CohortRetention, CohortRule};
-pub use grouping::EXCEPTION_FINGERPRINT;
+pub use grouping::{CHOSEN_FINGERPRINT, EARLIER_FINGERPRINT, LOG_TEMPLATE};
 pub use internal::{Internal, map_values};
 pub use spans::{SPAN_KIND, SPAN_WEIGHT};
 use visitor::URL_PARAMETER;
@@ -65,12 +66,14 @@ pub fn session(state: SessionStateBuilder) -> SessionContext {
     let mut planners = SessionStateDefaults::default_expr_planners();
     planners.insert(0, Arc::new(json_syntax::JsonOperators));
     planners.push(Arc::new(power::Power));
+    let mut windows = SessionStateDefaults::default_window_functions();
+    windows.push(Arc::new(failure_number::FailureNumber.into()));
     let state = state
         .with_expr_planners(planners)
         .with_scalar_functions(SCALARS.clone())
         .with_higher_order_functions(SessionStateDefaults::default_higher_order_functions())
         .with_aggregate_functions(AGGREGATES.clone())
-        .with_window_functions(SessionStateDefaults::default_window_functions())
+        .with_window_functions(windows)
         .with_table_function_list(SessionStateDefaults::default_table_functions());
     SessionContext::new_with_state(state.build())
 }
@@ -99,10 +102,11 @@ static SCALARS: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
         &SPAN_WEIGHT,
         &USER_AGENT,
         &IS_CRAWLER,
-        &EXCEPTION_FINGERPRINT,
-        &grouping::FORMER_FINGERPRINT,
+        &CHOSEN_FINGERPRINT,
+        &EARLIER_FINGERPRINT,
+        &grouping::EXCEPTION_FINGERPRINT,
         &grouping::EXCEPTION_CULPRIT,
-        &grouping::LOG_TEMPLATE,
+        &LOG_TEMPLATE,
     ];
     let others = [
         has_word::function(),

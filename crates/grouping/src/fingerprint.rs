@@ -1,189 +1,162 @@
 //! The identity of an exception across releases, hosts and the events that report it.
 
-use crate::message::{self, MINIFIED_BYTES_MAX};
-use crate::stack::{Frame, Stack, is_hex};
-use crate::template::write_template;
+use std::collections::{BTreeSet, HashSet};
 
+use serde_json::Value;
+
+use crate::chain::{self, Language, Raised};
+use crate::frames::{
+    file, hash, is_located, is_minified, of_each_owner, write_frame, write_minified,
+};
+use crate::message;
+use crate::stack::{Frame, is_exception, sentry};
+use crate::template::write_masked;
+
+/// The attribute with which a sender chooses the group.
+pub const FINGERPRINT_ATTRIBUTE: &str = "error.fingerprint";
+/// The type under which a captured message is grouped.
+pub const MESSAGE_TYPE: &str = "message";
 /// The frames of one publisher that count, from the raising end.
-const FRAMES_MAX: usize = 3;
-/// The publishers whose frames count, from the raising end.
-const OWNERS_MAX: usize = 4;
-/// A shorter name of a function never counts.
-const NAME_BYTES_MIN: usize = 3;
-/// People do not write lines of this length.
-const MINIFIED_COLUMN_MIN: u32 = 500;
+const FRAMES_MAX: usize = 6;
+/// The last bits of a fingerprint follow from the others and from [`RULES`].
+const CHECK_BITS: u32 = 20;
+/// The first release with these rules.
+const RULES: &str = "0.1.4";
 
 /// Returns 16 hexadecimal digits, or `None` if the fields describe no exception. An absent field is empty.
 #[must_use]
 pub fn fingerprint(kind: &str, message: &str, stack: &str) -> Option<String> {
-    let (mut key, stack) = start(kind, message, stack, Stack::of)?;
-    let Some(first) = stack.own().next() else {
-        key.push('\n');
-        write_template(message, &mut key);
-        return Some(hash(&key));
-    };
-    let is_minified = first.code.is_empty() && is_minified(&stack);
-    if is_minified {
-        // The callers may be a framework's, and Safari omits those that end with the call.
-        let name = Some(&*first.function).filter(|name| name.len() > MINIFIED_BYTES_MAX);
-        key.extend(["\n", name.unwrap_or(""), " ", &file(first.path)]);
-    } else {
-        // Any owner may be a library that is in no list, so the frames of each count.
-        let mut owners = Vec::<(&str, usize)>::new();
-        for frame in stack.own() {
-            let at = owners.iter().position(|(owner, _)| *owner == frame.owner);
-            let at = at.unwrap_or(owners.len());
-            if at == OWNERS_MAX {
-                break;
-            } else if at == owners.len() {
-                owners.push((frame.owner, 0));
-            }
-            owners[at].1 += 1;
-            if owners[at].1 <= frames_max(&stack) {
-                write_frame(frame, !stack.has_optional_paths, &mut key);
-            }
-        }
+    if !is_exception(kind, message, stack) {
+        return None;
     }
-    if is_minified || !is_located(first) || first.is_ambiguous || stack.starts_at_handler {
-        key.push('\n');
-        message::write(message, is_minified || is_in_browser(first), &mut key);
+    let stack = sentry::in_own_format(stack);
+    let all = chain::read(kind, message, &stack);
+    // SDKs list causes and the members of a group in different orders, and libraries add wrappers.
+    let mut keys = BTreeSet::from_iter(all.iter().filter_map(key));
+    if keys.is_empty() {
+        let mut key = format!("{}\n", all[0].kind);
+        write_masked(message, &mut key);
+        keys.insert(key);
     }
-    Some(hash(&key))
+    Some(named(&Vec::from_iter(keys).join("\n\n")))
 }
 
-/// The fingerprint of release 0.1.2, under which a status may be stored.
+/// The group that a sender has chosen with a text, or with a list of texts in JSON. Each variable,
+/// such as `{{ default }}`, means `own`: as a constant it would join unrelated errors.
 #[must_use]
-pub fn former_fingerprint(kind: &str, message: &str, stack: &str) -> Option<String> {
-    let (mut key, stack) = start(kind, message, stack, Stack::former)?;
-    for frame in stack.own().take(frames_max(&stack)) {
-        write_frame(frame, true, &mut key);
+pub fn chosen_fingerprint(own: String, sent: &str) -> String {
+    let list = sent
+        .starts_with('[')
+        .then(|| serde_json::from_str::<Vec<Value>>(sent).ok());
+    let text = |part: Value| match part {
+        Value::Null => String::new(),
+        Value::String(text) => text,
+        other => other.to_string(),
+    };
+    let all = list.flatten().unwrap_or_else(|| vec![sent.into()]);
+    let parts = Vec::from_iter(all.into_iter().map(text).filter(|part| !part.is_empty()));
+    let is_variable =
+        |part: &&String| part.starts_with("{{") && part.find("}}") == Some(part.len() - 2);
+    let texts = Vec::from_iter(
+        parts
+            .iter()
+            .filter(|part| !is_variable(part))
+            .map(String::as_str),
+    );
+    if texts.is_empty() {
+        return own;
     }
-    if !stack.own().next().is_some_and(is_located) {
+    let has_own = parts.iter().any(|part| part.contains("{{"));
+    named(&format!(
+        "{}\0{}",
+        if has_own { &own } else { "" },
+        texts.join("\0")
+    ))
+}
+
+/// Whether a text has the form of a fingerprint, but is none of the current rules. One in a million
+/// earlier fingerprints is taken for a current one.
+#[must_use]
+pub fn is_earlier(text: &str) -> bool {
+    let value = u64::from_str_radix(text, 16)
+        .ok()
+        .filter(|_| text.len() == 16);
+    value.is_some_and(|value| value != checked(value >> CHECK_BITS))
+}
+
+fn named(key: &str) -> String {
+    let hash = hash(key);
+    format!("{:016x}", checked((hash ^ (hash << 32)) >> CHECK_BITS))
+}
+
+fn checked(start: u64) -> u64 {
+    start << CHECK_BITS | hash(&format!("{start} {RULES}")) >> (64 - CHECK_BITS)
+}
+
+/// `None` without a frame of the application.
+fn key(raised: &Raised<'_>) -> Option<String> {
+    let Raised {
+        stack,
+        language,
+        kind,
+        message,
+    } = raised;
+    let (first, mut key) = (stack.own().next()?, (*kind).to_owned());
+    if *language == Language::Script && is_minified(stack) {
+        write_minified(first, &mut key);
         key.push('\n');
-        write_template(message, &mut key);
+        message::write(message, true, &mut key);
+        return Some(key);
     }
-    Some(hash(&key))
+    // The depth of a recursion does not count.
+    let mut seen = HashSet::new();
+    let frames = stack
+        .own()
+        .filter(|frame| seen.insert((&frame.function, frame.path, frame.code, frame.number)));
+    let frames = of_each_owner(frames, FRAMES_MAX);
+    for frame in &frames {
+        write_frame(frame, !stack.has_optional_paths, &mut key);
+        key.push_str(frame.number);
+    }
+    key.push('\n');
+    // The message tells apart the failures of one function, unless its code does.
+    let is_whole = |frame: &&Frame<'_>| !frame.code.is_empty() && !frame.code.ends_with('(');
+    let is_of_engine = matches!(*kind, "TypeError" | "ReferenceError") && first.is_script;
+    match language {
+        _ if matches!(*kind, MESSAGE_TYPE | "NullPointerException") => {
+            write_masked(message, &mut key);
+        }
+        Language::Python if frames.iter().all(is_whole) => {}
+        _ if is_of_engine && !first.code.is_empty() && !first.code.contains("throw") => {}
+        _ if is_of_engine && message::quotes_code(message)
+            || *language == Language::Go
+            || !is_located(first)
+            || first.is_ambiguous =>
+        {
+            message::write(message, first.is_script, &mut key);
+        }
+        _ => message::write_subject(message, &mut key),
+    }
+    Some(key)
 }
 
 /// The innermost frame of the application, or else of a library, as in `charge (payments.py)`.
 #[must_use]
 pub fn culprit(stack: &str) -> Option<String> {
-    let read = Stack::of(stack);
-    let frame = read.culprit(stack)?;
-    Some(match (&*frame.function, file(frame.path)) {
-        ("", file) => file,
-        (function, file) if file.is_empty() => function.to_owned(),
-        (function, file) => format!("{function} ({file})"),
-    })
-}
-
-/// A type without its module or package. `None` for a status, such as `500`.
-#[must_use]
-pub fn short_type(kind: &str) -> Option<&str> {
-    let name = kind.rsplit(['.', ':', '\\']).next();
-    name.filter(|_| !is_status(kind))
-}
-
-fn is_status(kind: &str) -> bool {
-    kind == "_OTHER" || kind.bytes().all(|byte| byte.is_ascii_digit())
-}
-
-/// The type, with which a key starts, and the stack trace.
-fn start<'a>(
-    kind: &str,
-    message: &str,
-    stack: &'a str,
-    read: fn(&'a str) -> Stack<'a>,
-) -> Option<(String, Stack<'a>)> {
-    if stack.is_empty() && (is_status(kind) || message.is_empty()) {
-        return None;
-    }
-    let stack = read(stack);
-    let named = stack.kind.filter(|_| stack.is_cause || is_status(kind));
-    let key = short_type(named.unwrap_or(kind)).unwrap_or("").to_owned();
-    Some((key, stack))
-}
-
-fn frames_max(stack: &Stack<'_>) -> usize {
-    if stack.ends_at_handler { 1 } else { FRAMES_MAX }
-}
-
-fn write_frame(frame: &Frame<'_>, with_file: bool, key: &mut String) {
-    key.push('\n');
-    // Compilers number names such as `lambda$pay$0` and `{closure#1}`.
-    let is_generated = frame.function.contains(['$', '#']);
-    // Rust puts the hash of a crate in brackets.
-    let name = function(frame)
-        .split(['[', ']'])
-        .step_by(2)
-        .flat_map(str::chars);
-    key.extend(name.filter(|character| !character.is_ascii_digit() || !is_generated));
-    key.push(' ');
-    key.extend(with_file.then(|| file(frame.path)));
-    key.push(' ');
-    key.extend(frame.code.split_whitespace());
-}
-
-/// FNV-1a.
-fn hash(key: &str) -> String {
-    let hash = key.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
-        (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
-    });
-    format!("{hash:016x}")
-}
-
-fn function<'f>(frame: &'f Frame<'_>) -> &'f str {
-    if frame.function.len() < NAME_BYTES_MIN {
-        ""
-    } else {
-        &frame.function
-    }
-}
-
-fn is_located(frame: &Frame<'_>) -> bool {
-    !function(frame).is_empty() || !frame.code.is_empty()
-}
-
-fn is_in_browser(frame: &Frame<'_>) -> bool {
-    frame.is_script && frame.path.contains("://") && !frame.path.starts_with("file:")
-}
-
-/// Whether names say little about the code: lines are very long, or a browser's frames have the
-/// names of a minifier or start in an inline handler such as `onClick`.
-fn is_minified(stack: &Stack<'_>) -> bool {
-    stack.own().enumerate().any(|(at, frame)| {
-        let column = frame.position.split(':').nth(2).map(str::parse::<u32>);
-        let has_such_name = match frame.function.as_bytes() {
-            [] => false,
-            [b'o', b'n', b'A'..=b'Z', ..] => at == 0,
-            name @ [_, _, _] => !name.iter().all(u8::is_ascii_lowercase),
-            name => name.len() < NAME_BYTES_MIN,
-        };
-        matches!(column, Some(Ok(MINIFIED_COLUMN_MIN..))) || (has_such_name && is_in_browser(frame))
-    })
-}
-
-/// The base name without the hash of a bundle. Empty for the URL of a page, which varies for one script.
-fn file(path: &str) -> String {
-    let name = path.split(['?', '#']).next().unwrap_or(path);
-    let name = name.rsplit(['/', '\\']).next().unwrap_or(name);
-    let (stem, extension) = name.rsplit_once('.').unwrap_or((name, ""));
-    if !["js", "mjs", "cjs"].contains(&extension) {
-        let is_page = path.starts_with("http") && !["ts", "tsx", "jsx", "vue"].contains(&extension);
-        return if is_page { "" } else { name }.to_owned();
-    }
-    // Rollup and esbuild append eight characters, which can include `-`.
-    let stem = match stem.split_at_checked(stem.len().saturating_sub(9)) {
-        Some((start, end))
-            if !start.is_empty()
-                && end.starts_with(['-', '.'])
-                && end.contains(|c: char| c.is_ascii_uppercase() || c.is_ascii_digit()) =>
-        {
-            start
-        }
-        _ => stem,
-    };
-    let is_version = |part: &str| is_hex(part) && (part.len() >= 6 || part.parse::<u32>().is_ok());
-    let parts = stem.split(['.', '-']).filter(|part| !is_version(part));
-    format!("{}.{extension}", Vec::from_iter(parts).join("-"))
+    let stack = sentry::in_own_format(stack);
+    let all = chain::split(&stack);
+    let is_raiser = |one: &&Raised<'_>| !one.is_group() && one.stack.own().next().is_some();
+    let frame = all
+        .iter()
+        .find(is_raiser)
+        .unwrap_or(&all[0])
+        .stack
+        .culprit(&stack)?;
+    Some(
+        match (frame.function.trim_start_matches('.'), file(frame.path)) {
+            ("", file) => file,
+            (function, file) if file.is_empty() => function.to_owned(),
+            (function, file) => format!("{function} ({file})"),
+        },
+    )
 }

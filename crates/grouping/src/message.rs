@@ -1,12 +1,43 @@
 //! The part of a message that tells apart the errors of one place in the code.
 
 use crate::stack::before;
-use crate::template::{MASK, MESSAGE_BYTES_MAX, write_template};
+use crate::template::{MASK, MESSAGE_BYTES_MAX, write_masked};
 
 /// Minifiers assign names up to this length, differently in each build.
 pub(crate) const MINIFIED_BYTES_MAX: usize = 3;
 /// Parts of the messages in which JavaScript engines quote source code.
 const QUOTES_CODE: [&str; 5] = [" is not ", " is undefined", " is null", "Cannot ", "can't "];
+
+/// The words that say little about a failure.
+const FILLERS: &str = "a an are argument assertion be can cannot could error exception expected failed \
+    failure field for has have in invalid invariant is missing must not of on parameter required \
+    should the to unable violation was while with";
+const SUBJECT_WORDS: usize = 2;
+
+/// Appends the first words of a message that are neither values nor [`FILLERS`]. Later ones are too
+/// often names, each of which would get a group.
+pub(crate) fn write_subject(message: &str, out: &mut String) {
+    let mut template = String::new();
+    write_masked(message, &mut template);
+    if template.starts_with('{') {
+        return out.push_str(&template);
+    }
+    let unquoted = template.replace("n't", "");
+    let words = unquoted
+        .split(['"', '\'', '`'])
+        .step_by(2)
+        .flat_map(|part| part.split(' '));
+    let words = words.map(|word| word.trim_matches(|character: char| !character.is_alphabetic()));
+    let says_much = |word: &&str| {
+        !word.is_empty() && !FILLERS.split(' ').any(|one| one.eq_ignore_ascii_case(word))
+    };
+    out.extend(
+        words
+            .filter(says_much)
+            .take(SUBJECT_WORDS)
+            .flat_map(|word| [word, " "]),
+    );
+}
 
 /// Appends the template of a message without its values in double quotes. That of a script is the
 /// same in all builds, and for common errors in all browsers.
@@ -22,13 +53,18 @@ pub(crate) fn write(message: &str, is_script: bool, out: &mut String) {
         format!("{value} has no {property}")
     } else if let Some(name) = message.strip_prefix("Can't find variable: ") {
         without_short_names(&format!("{name} is not defined"))
-    } else if QUOTES_CODE.iter().any(|part| message.contains(part)) {
+    } else if quotes_code(message) {
         // Safari adds the whole call.
         without_short_names(&without_values(before(message, ". (In '")))
     } else {
         without_values(message)
     };
-    write_template(&plain, out);
+    write_masked(&plain, out);
+}
+
+pub(crate) fn quotes_code(message: &str) -> bool {
+    QUOTES_CODE.iter().any(|part| message.contains(part))
+        || message.starts_with("Can't find variable: ")
 }
 
 /// `undefined` or `null`, and the property that was read or set on it.

@@ -1,12 +1,13 @@
 //! Reads stack traces, and decides which frames are the application's.
 
-mod calls;
+pub(crate) mod calls;
 mod dotnet;
 mod go;
 mod php;
-mod python;
+pub(crate) mod python;
 mod ruby;
 mod rust;
+pub(crate) mod sentry;
 
 use std::borrow::Cow;
 
@@ -22,6 +23,8 @@ pub(crate) struct Frame<'a> {
     pub(crate) owner: &'a str,
     /// The line of source code, which Python prints and source maps add.
     pub(crate) code: &'a str,
+    /// Tells it from other functions without a name.
+    pub(crate) number: &'a str,
     pub(crate) is_library: bool,
     /// Whether its mark says that it is the application's.
     pub(crate) is_own: Option<bool>,
@@ -138,11 +141,15 @@ impl<'a> Stack<'a> {
         } else {
             python::read(text)
         };
-        for frame in &mut stack.frames {
+        stack.mark_libraries();
+        stack
+    }
+
+    pub(crate) fn mark_libraries(&mut self) {
+        for frame in &mut self.frames {
             let is_known = || frame.is_library || is_library_path(frame.path);
             frame.is_library = frame.is_own.map_or_else(is_known, |is_own| !is_own);
         }
-        stack
     }
 
     /// The frames that are not known to be a library's.
@@ -207,7 +214,7 @@ pub(crate) fn before<'a>(text: &'a str, end: &str) -> &'a str {
 }
 
 /// The type in `Type: message`.
-fn kind(line: &str) -> Option<&str> {
+pub(crate) fn kind(line: &str) -> Option<&str> {
     let name = before(line, ":").trim_end();
     let is_in_name = |character: char| character.is_alphanumeric() || "._$<>".contains(character);
     (!name.is_empty() && name.chars().all(is_in_name)).then_some(name)
@@ -223,4 +230,19 @@ fn without_position(mut place: &str) -> &str {
         }
     }
     place
+}
+
+/// A type without its module or package. `None` for a status, such as `500`.
+#[must_use]
+pub fn short_type(kind: &str) -> Option<&str> {
+    let name = kind.rsplit(['.', ':', '\\']).next();
+    name.filter(|_| !is_status(kind))
+}
+
+pub(crate) fn is_status(kind: &str) -> bool {
+    kind == "_OTHER" || kind.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+pub(crate) fn is_exception(kind: &str, message: &str, stack: &str) -> bool {
+    !(stack.is_empty() && (is_status(kind) || message.is_empty()))
 }

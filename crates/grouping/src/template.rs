@@ -33,8 +33,12 @@ const CLASSES: [u8; 256] = {
 /// Files store the results, and rules name them. A change needs a new version of the derived column.
 pub fn write_template(line: &str, out: &mut String) {
     let line = line.trim_start();
-    let inner = message_in(line);
-    let message = inner.as_deref().map_or(line, str::trim_start);
+    write_masked(message_in(line).as_deref().unwrap_or(line), out);
+}
+
+/// The same with all members of a line in JSON.
+pub(crate) fn write_masked(message: &str, out: &mut String) {
+    let message = message.trim_start();
     let message = &message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)];
     let (bytes, start) = (message.as_bytes(), out.len());
     let (mut at, mut has_space) = (0, false);

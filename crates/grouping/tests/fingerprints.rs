@@ -15,7 +15,9 @@
 //! `php-opentelemetry` is written in the format of that SDK's `StackTraceFormatter`. The stack
 //! traces within this file are written too.
 
-use watershed_grouping::{culprit, fingerprint, former_fingerprint};
+use watershed_grouping::{
+    EARLIER_RELEASES, chosen_fingerprint, culprit, earlier_fingerprint, fingerprint, is_earlier,
+};
 
 /// Each file has the output of a small program: an exception in `price`, the same in a later
 /// release, and one of the same type in `refund`.
@@ -78,16 +80,21 @@ fn groups<'a>(errors: impl IntoIterator<Item = [&'a str; 3]>) -> Vec<usize> {
 fn fingerprint_survives_a_release_and_separates_functions() {
     for (kind, frame, text) in STACKS {
         let stacks = Vec::from_iter(text.split("====\n"));
-        let first = fingerprint(kind, "one", stacks[0]).unwrap();
-        // The message counts in a closure of Go or PHP.
-        let is_closure = frame.contains(".func") || frame.contains("{closure}");
-        let other = if is_closure { "one" } else { "another" };
+        let first = fingerprint(kind, "no product hat", stacks[0]).unwrap();
+        // The whole message counts in Go, and in a closure of PHP.
+        let is_whole = frame.contains(".go") || frame.contains("{closure}");
+        let other = if is_whole {
+            "no product hat"
+        } else {
+            "no product cap"
+        };
         let later = fingerprint(&format!("shop.{kind}"), other, stacks[1]).unwrap();
         assert_eq!(culprit(stacks[0]).unwrap(), frame);
-        assert_eq!(first, later, "{frame}");
+        // In Python's later release, other code calls `price`.
+        assert_eq!(first == later, !frame.contains(".py"), "{frame}");
         assert_ne!(
             first,
-            fingerprint(kind, "one", stacks[2]).unwrap(),
+            fingerprint(kind, "no product hat", stacks[2]).unwrap(),
             "{frame}"
         );
     }
@@ -100,11 +107,11 @@ fn fingerprints_keep_their_values() {
     assert_eq!(
         values.map(Option::unwrap)[..5],
         [
-            "b8c716bc4a48eba5",
-            "403c62ae7e67c163",
-            "130cf65a43395e00",
-            "5e8e0d73abe9005b",
-            "3aa69a70bb398ad4"
+            "6b3aac16f436a334",
+            "4410b2ebca46d689",
+            "a21e6f9e3a7c7d30",
+            "48092a0a1d658492",
+            "c065bcb422c3fec3"
         ]
     );
 }
@@ -147,19 +154,27 @@ fn fingerprint_uses_the_message_without_a_named_frame() {
     }
 }
 
-/// `stacks/former.txt` has the results of `exception_fingerprint` in release 0.1.2.
+/// The files have the results of `exception_fingerprint` in the released programs.
 #[test]
-fn former_fingerprint_is_that_of_the_release() {
-    let values = samples().into_iter().map(|[kind, message, stack]| {
-        let of = |kind| former_fingerprint(kind, message, stack).unwrap();
-        format!("{} {}", of(kind), of("500"))
-    });
-    let expected = Vec::from_iter(include_str!("stacks/former.txt").lines());
-    assert_eq!(Vec::from_iter(values), expected);
+fn earlier_fingerprints_are_those_of_the_releases() {
+    let files = [
+        include_str!("stacks/0.1.3.txt"),
+        include_str!("stacks/0.1.2.txt"),
+    ];
+    for (release, file) in EARLIER_RELEASES.into_iter().zip(files) {
+        let values = samples().into_iter().map(|[kind, message, stack]| {
+            let of = |kind| earlier_fingerprint(release, kind, message, stack).unwrap();
+            assert!(
+                is_earlier(&of(kind)) && !is_earlier(&fingerprint(kind, message, stack).unwrap())
+            );
+            format!("{} {}", of(kind), of("500"))
+        });
+        assert_eq!(Vec::from_iter(values), Vec::from_iter(file.lines()));
+    }
 }
 
 #[test]
-fn fingerprint_is_the_former_one_for_ordinary_stacks() {
+fn earlier_fingerprints_are_equal_for_ordinary_stacks() {
     let quoted = format!(
         "Error: the other service failed\n{}\n    at pay (/srv/a.js:1:2)",
         STACKS[5].2
@@ -171,8 +186,9 @@ fn fingerprint_is_the_former_one_for_ordinary_stacks() {
         ["Error", "", &python],
     ];
     for [kind, message, stack] in samples().into_iter().take(15).chain(others) {
-        let former = former_fingerprint(kind, message, stack);
-        assert_eq!(fingerprint(kind, message, stack), former, "{stack}");
+        let [newer, older] =
+            EARLIER_RELEASES.map(|release| earlier_fingerprint(release, kind, message, stack));
+        assert_eq!(newer, older, "{stack}");
     }
 }
 
@@ -277,7 +293,9 @@ fn culprit_is_the_caller_of_a_library() {
 fn damaged_stacks_have_fingerprints() {
     let mut random = fastrand::Rng::with_seed(1);
     let marks = Vec::from_iter("é\x1b[]()<>\n\t:@ .'\"#/".chars());
-    for [kind, message, stack] in samples().repeat(30) {
+    let others = SENTRY.map(|(stack, _)| stack).into_iter().chain(WRAPPED);
+    let others = Vec::from_iter(others.map(|stack| ["Error", "can't read 'a'", stack]));
+    for [kind, message, stack] in [samples(), others].concat().repeat(30) {
         let [message, stack] = [message, stack].map(|text| {
             let mut characters = Vec::from_iter(text.chars().skip(random.usize(..text.len() / 2)));
             for _ in 0..random.usize(..=text.len() / 10) {
@@ -287,10 +305,99 @@ fn damaged_stacks_have_fingerprints() {
             String::from_iter(characters)
         });
         assert_eq!(fingerprint(kind, &message, &stack).unwrap().len(), 16);
-        assert_eq!(
-            former_fingerprint(kind, &message, &stack).unwrap().len(),
-            16
-        );
+        for release in EARLIER_RELEASES {
+            assert!(earlier_fingerprint(release, kind, &message, &stack).is_some());
+        }
         assert!(culprit(&stack).is_none_or(|culprit| !culprit.contains('\n')));
     }
+}
+
+/// `NAME` is the caller of a helper, or the place of a cause.
+#[rustfmt::skip]
+const WRAPPED: [&str; 9] = [
+    "Error: x\n    at fail (/a.js:1:2)\n    at check (/a.js:2:2)\n    at need (/a.js:3:2)\n    at field (/a.js:4:2)\n    at walk (/a.js:5:2)\n    at walk (/a.js:5:2)\n    at NAME (/b.js:7:2)",
+    "Error: x\n    at check (src/a.js:1:2)\n      | throw new Error(why);\n    at NAME (src/b.js:7:2)",
+    "Error: x\n    at wrap (/a.js:1:2) {\n  [cause]: TypeError: y\n      at NAME (/b.js:7:2)\n}",
+    "Traceback (most recent call last):\n  File \"/b.py\", line 7, in NAME\n    a[0]\nIndexError: y\n\nThe above exception was the direct cause of the following exception:\n\nTraceback (most recent call last):\n  File \"/a.py\", line 1, in wrap\n    raise Error from e\nError",
+    "  + Exception Group Traceback (most recent call last):\n  |   File \"/a.py\", line 1, in run\n  |     async with TaskGroup():\n  | ExceptionGroup: x\n  +-+---------------- 1 ----------------\n    | Traceback (most recent call last):\n    |   File \"/b.py\", line 7, in NAME\n    |     a[0]\n    | IndexError: y\n    +------------------------------------",
+    "java.util.concurrent.ExecutionException: x\n\tat com.shop.A.NAME(A.java:7)\nCaused by: java.io.IOException: y\n\tat com.shop.Http.get(Http.java:1)\n\tat java.lang.Thread.run(Thread.java:1)",
+    "Error: x\n\tat com.shop.A.lambda$routes$LENGTH(A.java:7)\n\tat io.javalin.Router.handle(Router.kt:1)",
+    "panic: x\n\ngoroutine 7 [running]:\nmain.routes.funcLENGTH()\n\t/app/main.go:7 +0x1d",
+    "Error: x\n    at NAME (https://a.example/lazy.js:1:700)\n    at open (src/a.js:1:2)\n      | view.show();",
+];
+
+#[test]
+fn helpers_wrappers_and_handlers_hide_no_bug() {
+    for stack in WRAPPED {
+        let stacks = [("users", "7"), ("users", "9"), ("orders", "7")].map(|(name, line)| {
+            stack
+                .replace('7', line)
+                .replace("NAME", name)
+                .replace("LENGTH", &name.len().to_string())
+        });
+        assert_eq!(
+            groups(stacks.iter().map(|stack| ["Error", "x", stack])),
+            [0, 0, 2],
+            "{stack}"
+        );
+    }
+    assert_eq!(culprit(WRAPPED[4]).unwrap(), "NAME (b.py)");
+}
+
+#[test]
+fn subject_of_the_message_separates_the_bugs_of_one_function() {
+    let messages = [
+        "cart 7 is empty",
+        "cart 'ann' is empty",
+        "cart 7 is locked",
+        "Failed to load the user ann",
+        "Failed to load the user bob",
+        "Failed to load the cart",
+    ];
+    let found = groups(messages.map(|message| ["Error", message, WRAPPED[0]]));
+    assert_eq!(found, [0, 0, 2, 3, 3, 5]);
+}
+
+/// The text that is stored for Sentry's frames, and that of the language.
+#[rustfmt::skip]
+const SENTRY: [(&str, &str); 3] = [
+    ("Error: x\n    at run.func1 (/app/main.go:9)\n    at (*Cart).Price (/app/cart.go:3)\n    at run (/app/main.go:8)",
+     "panic: x\n\ngoroutine 1 [running]:\nshop/cart.(*Cart).Price(0x0)\n\t/app/cart.go:3 +0x1d\nmain.run()\n\t/app/main.go:8"),
+    ("Error: x\n    at fetch (/app/shop.rb:3)\n    at block in price (/app/shop.rb:3)\n    at call (/x/rack.rb:1) [library]",
+     "/app/shop.rb:3:in 'Hash#fetch': x (Error)\n\tfrom /app/shop.rb:3:in 'block in Cart#price'"),
+    ("Error: x\n    at App\\Cart::price (/app/Cart.php:3)\n    at /app/index.php:2",
+     "Error: x in /app/Cart.php:3\nStack trace:\n#0 /app/index.php(2): App\\Cart->price()\n#1 {main}"),
+];
+
+#[test]
+fn frames_of_sentry_follow_the_rules_of_their_language() {
+    for (stored, own) in SENTRY {
+        assert_eq!(
+            groups([stored, own].map(|stack| ["Error", "x", stack])),
+            [0, 0],
+            "{own}"
+        );
+    }
+}
+
+#[test]
+fn sender_splits_and_joins_groups() {
+    let of = |own: &str, sent| chosen_fingerprint(own.to_owned(), sent);
+    for sent in [
+        "",
+        "[]",
+        "[null]",
+        "{{default}}",
+        r#"["{{ default }}"]"#,
+        r#"["{{ function }}"]"#,
+    ] {
+        assert_eq!(of("one", sent), "one");
+    }
+    assert_eq!(of("one", "7"), of("two", "[7]"));
+    assert_ne!(of("one", r#"["a","b"]"#), of("one", r#"["ab"]"#));
+    assert_ne!(of("one", "{{ default }} a"), of("two", "{{ default }} a"));
+    let (a, b) = (r#"["{{ default }}","a"]"#, r#"["{{ default }}","b"]"#);
+    assert!(
+        of("one", a) != of("two", a) && of("one", a) != of("one", b) && !is_earlier(&of("one", a))
+    );
 }

@@ -13,6 +13,7 @@ use arrow::datatypes::{DataType, Field};
 use iceberg::spec::TableMetadata;
 use parquet::arrow::PARQUET_FIELD_ID_META_KEY;
 use parquet::file::metadata::{FileMetaData, KeyValue};
+use watershed_grouping::FINGERPRINT_ATTRIBUTE;
 use watershed_schema::Column;
 
 use crate::format::encoding::DERIVED_PREFIX;
@@ -21,6 +22,12 @@ use crate::format::encoding::DERIVED_PREFIX;
 pub const DERIVED_KEY: &str = "V";
 /// The names of settled files have it too, so that maintenance renews older templates.
 pub(crate) const TEMPLATE_VERSION: u8 = 2;
+/// The places of a sender's fingerprint. Each error group needs them, so a file with exceptions
+/// derives them also if no row has one.
+pub const FINGERPRINT_PATHS: [(Column, &str); 2] = [
+    (Column::Attributes, FINGERPRINT_ATTRIBUTE),
+    (Column::Data, "fingerprint"),
+];
 const FOOTER_KEY: &str = "watershed.derived";
 /// Far from the ids of both our columns and those of other engines.
 const FIRST_ID: i32 = 500_000;
@@ -41,6 +48,10 @@ pub enum Derivation {
 }
 
 impl Derivation {
+    fn is_fingerprint(&self, of: Column) -> bool {
+        matches!(self, Self::Path(path) if FINGERPRINT_PATHS.contains(&(of, path)))
+    }
+
     /// The name in [`crate::Pinned::scan_footer`]. It has the version, so no other version is found.
     #[must_use]
     pub fn name(&self, of: Column) -> String {
@@ -89,10 +100,13 @@ impl Derived {
         })
     }
 
-    /// Names the complete columns.
+    /// Names the complete columns. The name of an empty one could be a key that was erased.
     pub(crate) fn footer_entry(&self, contents: &[Content]) -> Option<KeyValue> {
         let all = self.0.iter().zip(FIRST_ID..).zip(contents);
-        let named = all.filter(|(_, content)| **content == Content::Complete);
+        let named = all.filter(|(((of, one), _), content)| match content {
+            Content::Empty => one.is_fingerprint(*of),
+            other => **other == Content::Complete,
+        });
         let names = BTreeMap::from_iter(named.map(|(((of, one), id), _)| (id, one.name(*of))));
         let json = serde_json::to_string(&names).ok();
         (!names.is_empty()).then(|| KeyValue::new(FOOTER_KEY.to_owned(), json))

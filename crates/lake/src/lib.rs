@@ -31,7 +31,7 @@ pub use cache::states::{STATE_CACHE_BYTES_DEFAULT, States};
 pub use catalog::{Updates, updates_by};
 pub use commit::dead_letters::{GivenUp, Struck};
 pub use commit::{CommitRequest, Committed, StagedRange, steps};
-pub use derived::{DERIVED_KEY, Derivation};
+pub use derived::{DERIVED_KEY, Derivation, FINGERPRINT_PATHS};
 pub use error::LakeError;
 pub use error::TableNameTooLong;
 pub use format::encoding::Encodings;

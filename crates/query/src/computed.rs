@@ -70,7 +70,7 @@ impl Engine {
         let mut added = Vec::new();
         for name in NAMES.iter().filter(|name| needs.has(name)) {
             added.extend(
-                row::value(name)
+                row::value(name, needs)
                     .map_err(of)?
                     .map(|value| value.alias(*name)),
             );

@@ -189,12 +189,13 @@ fn of_one_event(text: &str, session: &SessionContext) -> Result<Expr, QueryError
     let mut fields = SchemaBuilder::from(schema_of(Column::ALL).fields());
     fields.extend(COMPUTED.iter().map(computed));
     let schema = DFSchema::try_from(fields.finish()).map_err(QueryError::internal)?;
+    let needs = computed::Needs::of(text);
     let substituted = planned(text, session, &schema)?.transform_up(|part| {
         let name = part.try_as_col().map(|column| column.name());
         let Some(name) = name.filter(|name| computed::NAMES.contains(name)) else {
             return Ok(Transformed::no(part));
         };
-        match computed::row::value(name)? {
+        match computed::row::value(name, &needs)? {
             Some(value) => Ok(Transformed::yes(value)),
             None => plan_err!("a stream cannot use {name}, which depends on other events; use actor_id or anonymous_id"),
         }
@@ -361,7 +362,10 @@ mod tests {
     #[test]
     fn every_column_of_one_event_can_be_used() {
         for name in computed::NAMES {
-            if computed::row::value(name).unwrap().is_some() {
+            if computed::row::value(name, &computed::Needs::default())
+                .unwrap()
+                .is_some()
+            {
                 assert_eq!(
                     matching(&format!("{name} IS NULL OR {name} IS NOT NULL")).len(),
                     4

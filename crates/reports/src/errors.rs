@@ -3,13 +3,14 @@
 mod changes;
 mod marks;
 pub(crate) mod sql;
+mod successors;
 
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use watershed_grouping::short_type;
+use watershed_grouping::{is_earlier, short_type};
 use watershed_query::QueryError;
 use watershed_schema::DAY_US;
 use watershed_supervision::boxed;
@@ -86,7 +87,7 @@ pub struct ErrorDetails {
     person_ids: Vec<Value>,
     /// Up to 20 of the newest events, one for each trace, with columns such as `timestamp`,
     /// `error_stack`, `trace_id`, `session_id`, `http_url` and `browser_name`. Where they apply, also
-    /// `raw_stack`, `excerpts`, `missing_maps` and `breadcrumbs` (`docs/source-maps.md`).
+    /// `raw_stack`, `excerpts`, `missing_maps`, `unused_maps` and `breadcrumbs` (`docs/source-maps.md`).
     #[schemars(with = "Vec<serde_json::Map<String, Value>>")]
     pub occurrences: Vec<Value>,
 }
@@ -102,9 +103,16 @@ struct Row {
     culprit: Option<String>,
     services: Vec<Option<String>>,
     releases: Vec<Option<String>>,
-    /// The fingerprints of its events in release 0.1.2, if a mark may have one.
-    former: Vec<Option<String>>,
+    /// The group of a message without its stack trace, as release 0.1.3 stored it.
+    without_stack: Option<String>,
     trend: Vec<u64>,
+}
+
+impl Row {
+    /// The groups whose past events show that it is not new.
+    fn names(&self) -> impl Iterator<Item = &str> {
+        std::iter::once(self.fingerprint.as_str()).chain(self.without_stack.as_deref())
+    }
 }
 
 #[derive(Deserialize)]
@@ -160,7 +168,12 @@ impl Reader {
         fingerprint: &str,
     ) -> Result<Option<ErrorDetails>, QueryError> {
         check_fingerprint("fingerprint", fingerprint)?;
-        let (sql, wanted) = (Statements::new(selection, marks)?, marks.group(fingerprint));
+        let sql = Statements::new(selection, marks)?;
+        let newest: Vec<Figure> = match is_earlier(fingerprint) {
+            true => self.select(sql.newest(fingerprint, true)).await?,
+            false => Vec::new(),
+        };
+        let wanted = marks.group(newest.first().map_or(fingerprint, |one| &one.fingerprint));
         let mut rows: Vec<Row> = self.select(sql.groups(Some(wanted), 1)).await?;
         if let Some(joined) = rows.first().filter(|row| row.fingerprint != wanted) {
             rows = self
@@ -188,7 +201,7 @@ impl Reader {
         fingerprint: &str,
     ) -> Result<Option<ErrorDetails>, QueryError> {
         check_fingerprint("fingerprint", fingerprint)?;
-        let sql = Statements::new(selection, marks)?.newest(marks.group(fingerprint));
+        let sql = Statements::new(selection, marks)?.newest(marks.group(fingerprint), false);
         let Some(last) = self.select::<Figure>(sql).await?.pop() else {
             return Ok(None);
         };
@@ -205,7 +218,7 @@ impl Reader {
         Box::pin(self.error(&moved, marks, &last.fingerprint)).await
     }
 
-    /// One event for each trace. What it lacks of its context comes from the trace.
+    /// One event for each trace, or more if that is of a process. Missing context comes from the trace.
     async fn occurrences(
         &self,
         sql: &Statements<'_>,
@@ -214,7 +227,7 @@ impl Reader {
         let mut events: Vec<Value> = self.select(sql.recent(group)).await?;
         let mut traces = Vec::new();
         events.retain(|event| match event["trace_id"].as_str() {
-            Some(id) if traces.iter().any(|seen| seen == id) => false,
+            Some(id) if traces.iter().any(|seen| seen == id) => event["event_source"] == "sentry",
             id => {
                 traces.extend(id.map(str::to_owned));
                 true
@@ -257,10 +270,11 @@ impl Reader {
         } else {
             from_us - 1
         };
-        let statement = sql.extreme("min", &all, from_us - LOOKBACK_US, until_us);
+        let names = Vec::from_iter(rows.iter().flat_map(Row::names));
+        let statement = sql.extreme("min", &names, from_us - LOOKBACK_US, until_us);
         let firsts = self.figures(Some(statement)).await?;
         let resolved = rows.iter().filter_map(|row| {
-            let mark = marks.of(&row.fingerprint, &row.former)?;
+            let mark = marks.of(&row.fingerprint)?;
             (mark.status == ErrorStatus::Resolved).then_some((row.fingerprint.as_str(), mark.at_us))
         });
         let (resolved, times): (Vec<_>, Vec<_>) = resolved.unzip();
@@ -273,10 +287,9 @@ impl Reader {
             .await?;
         let group = |row: Row| {
             let name = &row.fingerprint;
-            let first_us = firsts
-                .get(name)
-                .map_or(row.first_us, |at| row.first_us.min(*at));
-            let mark = marks.of(name, &row.former);
+            let earlier = row.names().filter_map(|name| firsts.get(name).copied());
+            let first_us = earlier.fold(row.first_us, i64::min);
+            let mark = marks.of(name);
             Group {
                 merged: marks.merged_into(name),
                 search: marks.search(name),

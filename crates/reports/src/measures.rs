@@ -87,7 +87,7 @@ pub fn statement(
         Measure::LatencyP50 => percentile(50),
         Measure::LatencyP95 => percentile(95),
         Measure::LatencyP99 => percentile(99),
-        Measure::Exceptions => "coalesce(sum(n), 0)".to_owned(),
+        Measure::Exceptions => "count(*)".to_owned(),
         Measure::Lcp | Measure::Inp | Measure::Cls | Measure::Fcp | Measure::Ttfb => {
             vitals::P75.to_owned()
         }
@@ -125,7 +125,7 @@ fn parts(
     if measure == Measure::Exceptions {
         let condition = errors::sql::condition(search, variables, "true")?;
         let occurrences = errors::sql::occurrences(&condition, &Marks::default(), keys);
-        let bucket = bucket("first_us");
+        let bucket = bucket("last_us");
         return Ok(format!(
             "{occurrences} SELECT {bucket}, * FROM occurrences WHERE fingerprint <> ''"
         ));

@@ -1,7 +1,9 @@
 //! Error groups for a caller, and the objects that hold their statuses and merges.
 
+use std::collections::BTreeMap;
+
 use watershed_access::{Access, Caller, Refusal};
-use watershed_actors::ObjectError;
+use watershed_actors::{ObjectError, ObjectKey};
 use watershed_alerts::{ErrorChange, Sample};
 use watershed_query::QueryError;
 use watershed_reports::Reader;
@@ -24,7 +26,7 @@ impl Service {
         status: Option<ErrorStatus>,
         counts_persons: bool,
     ) -> Result<ErrorGroups, Refusal> {
-        let marks = &self.marks(&caller.tenant_for(Access::Query)?).await?;
+        let marks = &self.completed_marks(caller, selection).await?;
         let run = |reader: Reader| async move {
             reader
                 .errors(selection, marks, status, counts_persons)
@@ -42,7 +44,7 @@ impl Service {
         fingerprint: &str,
         may_move: bool,
     ) -> Result<ErrorDetails, Refusal> {
-        let marks = &self.marks(&caller.tenant_for(Access::Query)?).await?;
+        let marks = &self.completed_marks(caller, selection).await?;
         let run = |reader: Reader| async move {
             match reader.error(selection, marks, fingerprint).await? {
                 None if may_move => reader.last_of_error(selection, marks, fingerprint).await,
@@ -71,7 +73,7 @@ impl Service {
         wanted: ErrorChange,
         known: &KnownErrors,
     ) -> Result<Vec<Sample>, Refusal> {
-        let marks = &self.marks(&caller.tenant_for(Access::Query)?).await?;
+        let marks = &self.completed_marks(caller, selection).await?;
         let run = |reader: Reader| async move {
             reader.changed_errors(selection, marks, wanted, known).await
         };
@@ -113,7 +115,7 @@ impl Service {
         change: impl FnOnce(&Marks) -> Result<Change, QueryError>,
     ) -> Result<(), Refusal> {
         let tenant = caller.tenant_for(Access::Edit)?;
-        let change = change(&self.marks(&tenant).await?);
+        let change = change(&self.marks(&tenant).await?.0);
         let (name, mark) = change.map_err(|error| Refusal::Invalid(error.to_string()))?;
         let (key, objects) = (
             audited_key(caller, &tenant, KIND, &name)?,
@@ -137,16 +139,44 @@ impl Service {
         }
     }
 
-    async fn marks(&self, tenant: &TenantId) -> Result<Marks, Refusal> {
+    /// The marks, with those of earlier fingerprints passed on.
+    async fn completed_marks(
+        &self,
+        caller: &Caller,
+        selection: &Selection,
+    ) -> Result<Marks, Refusal> {
+        let tenant = caller.tenant_for(Access::Query)?;
+        let (mut marks, versions) = self.marks(&tenant).await?;
+        let all = &mut marks;
+        let run = |reader: Reader| async move { reader.find_successors(selection, all).await };
+        for (name, mark) in self.report(caller, run).await? {
+            let key = ObjectKey::new(&tenant, KIND, &name).map_err(refusal)?;
+            let value = serde_json::json!(mark).to_string();
+            if let Err(error) = self
+                .parts
+                .node
+                .objects()
+                .put(key, versions[&name], value.into())
+                .await
+            {
+                // The next request tries again.
+                tracing::debug!(%error, "the successors of an error group were not stored");
+                break;
+            }
+        }
+        Ok(marks)
+    }
+
+    /// The stored marks, and the version of each.
+    async fn marks(&self, tenant: &TenantId) -> Result<(Marks, BTreeMap<String, u64>), Refusal> {
         let objects = match self.parts.node.objects().list(tenant, KIND).await {
             // None can have been stored yet.
             Err(ObjectError::Upgrading(_)) => Vec::new(),
             listed => listed.map_err(refusal)?,
         };
-        let mut marks = Marks::default();
-        for object in objects {
-            marks.add(object.name, &object.value, object.updated_at_ms * 1000);
-        }
-        Ok(marks)
+        let all = objects.iter();
+        let marks = Marks::new(all.map(|one| (&*one.name, &*one.value, one.updated_at_ms * 1000)));
+        let versions = objects.into_iter().map(|one| (one.name, one.version));
+        Ok((marks, versions.collect()))
     }
 }

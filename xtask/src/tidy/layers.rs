@@ -111,6 +111,7 @@ pub(super) const LAYERS: &[Layer] = &[
         &[
             "supervision",
             "schema",
+            "grouping",
             "memory",
             "lake",
             "catalog",

@@ -5,21 +5,36 @@ use std::sync::{Arc, LazyLock};
 use arrow::array::{Array as _, ArrayRef, AsArray as _, StringBuilder};
 use arrow::datatypes::DataType::Utf8;
 use datafusion::logical_expr::{ColumnarValue, ScalarUDF, Volatility, create_udf};
-use watershed_grouping::{culprit, fingerprint, former_fingerprint, write_template};
+use watershed_grouping::{
+    chosen_fingerprint, culprit, earlier_fingerprint, fingerprint, write_template,
+};
 
 /// Takes the type, the message and the stack trace.
-pub static EXCEPTION_FINGERPRINT: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
+pub(super) static EXCEPTION_FINGERPRINT: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
     function("exception_fingerprint", |[kind, message, stack], out| {
         out.extend(fingerprint(kind, message, stack));
         !out.is_empty()
     })
 });
-/// The same by the rules of release 0.1.2, whose fingerprints are in stored statuses and in links.
-pub(super) static FORMER_FINGERPRINT: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
-    function("_former_fingerprint", |[kind, message, stack], out| {
-        out.extend(former_fingerprint(kind, message, stack));
-        !out.is_empty()
-    })
+/// Also takes the sender's fingerprint.
+pub static CHOSEN_FINGERPRINT: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
+    function(
+        "_chosen_fingerprint",
+        |[kind, message, stack, sent], out| {
+            out.extend(fingerprint(kind, message, stack).map(|own| chosen_fingerprint(own, sent)));
+            !out.is_empty()
+        },
+    )
+});
+/// Also takes the release whose rules apply.
+pub static EARLIER_FINGERPRINT: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
+    function(
+        "_earlier_fingerprint",
+        |[kind, message, stack, release], out| {
+            out.extend(earlier_fingerprint(release, kind, message, stack));
+            !out.is_empty()
+        },
+    )
 });
 pub(super) static EXCEPTION_CULPRIT: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
     function("exception_culprit", |[stack], out| {
@@ -27,7 +42,7 @@ pub(super) static EXCEPTION_CULPRIT: LazyLock<Arc<ScalarUDF>> = LazyLock::new(||
         !out.is_empty()
     })
 });
-pub(super) static LOG_TEMPLATE: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
+pub static LOG_TEMPLATE: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
     function("log_template", |[message], out| {
         write_template(message, out);
         true

@@ -66,7 +66,7 @@ pub(super) fn read(text: &str, frame: fn(&str) -> Option<Frame<'_>>) -> Stack<'_
 }
 
 /// A [`plain_frame`] that has the same name in all browsers.
-pub(super) fn frame(line: &str) -> Option<Frame<'_>> {
+pub(crate) fn frame(line: &str) -> Option<Frame<'_>> {
     let (line, is_own) = without_mark(line);
     // Safari names the top level of a script, and may print a function without a name as its URL.
     let mut frame = match line.split_once('@') {

@@ -61,6 +61,10 @@ fn frame<'a>(name: &'a str, path: &'a str) -> Frame<'a> {
                 .iter()
                 .any(|part| path.contains(part)),
         is_ambiguous: is_closure,
+        number: name
+            .rsplit_once(".func")
+            .filter(|_| is_closure)
+            .map_or("", |(_, number)| number),
         ..Frame::default()
     }
 }

@@ -23,7 +23,7 @@ pub(super) fn read(text: &str) -> Stack<'_> {
     stack
 }
 
-pub(super) fn frame(line: &str) -> Option<Frame<'_>> {
+pub(crate) fn frame(line: &str) -> Option<Frame<'_>> {
     let (line, is_own) = without_mark(line.trim_start_matches([' ', '|']));
     let (path, rest) = line.strip_prefix("File \"")?.split_once("\", line ")?;
     Some(Frame {

@@ -78,6 +78,13 @@ impl Choice {
         (self.0).extend(both.map(|one| (Reverse(usize::MAX), Column::Data, one)));
     }
 
+    /// Adds a path however rare it is.
+    pub(crate) fn add_path(&mut self, column: Column, path: &str) {
+        let path = Derivation::Path(path.to_owned());
+        self.0.retain(|(_, of, one)| (*of, one) != (column, &path));
+        self.0.push((Reverse(usize::MAX), column, path));
+    }
+
     pub(crate) fn add(&mut self, column: Column, sample: &[Option<String>]) {
         let (mut texts, mut all) = (Results::default(), BTreeMap::<_, Results>::new());
         for text in sample.iter().flatten() {

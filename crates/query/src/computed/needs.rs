@@ -1,8 +1,11 @@
 //! Finds the computed columns that a request names.
 
+use std::collections::BTreeSet;
+
 use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
+use watershed_grouping::is_earlier;
 use watershed_schema::Column;
 
 use super::{GROUP, NAMES, PERSON};
@@ -20,6 +23,8 @@ pub struct Needs {
     pub(super) taken: Vec<&'static str>,
     pub(super) person_keys: Keys,
     pub(super) group_keys: Keys,
+    /// Its constants that can be fingerprints of an earlier release.
+    pub(super) fingerprints: BTreeSet<String>,
 }
 
 impl Needs {
@@ -44,6 +49,11 @@ impl Needs {
         }
         let tokens = Vec::from_iter(expanded.iter().map(|token| &token.token));
         for (at, token) in tokens.iter().enumerate() {
+            if let Token::SingleQuotedString(text) = token
+                && is_earlier(text)
+            {
+                self.fingerprints.insert(text.clone());
+            }
             let Token::Word(word) = token else { continue };
             let name = NAMES
                 .iter()

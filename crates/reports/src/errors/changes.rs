@@ -30,24 +30,22 @@ impl Reader {
         let sql = Statements::new(selection, marks)?;
         let mut rows: Vec<Row> = self.select(sql.groups(None, 2 * GROUPS_MAX)).await?;
         rows.retain(|row| !row.fingerprint.is_empty());
-        let mut unknown = Vec::from_iter(rows.iter().map(|row| row.fingerprint.as_str()));
-        unknown.retain(|name| wanted != ErrorChange::Returned && !known.0.lock().contains(*name));
+        let is_unknown = |row: &&Row| !row.names().any(|name| known.0.lock().contains(name));
+        let mut unknown = Vec::from_iter(rows.iter().filter(is_unknown).flat_map(Row::names));
+        unknown.retain(|_| wanted != ErrorChange::Returned);
         let (from_us, to_us) = (selection.from_us - LOOKBACK_US, selection.from_us - 1);
         let statement = (!unknown.is_empty()).then(|| sql.extreme("min", &unknown, from_us, to_us));
         let older = self.figures(statement).await?;
         let sample = |row: &Row| {
             let name = &row.fingerprint;
-            let change = match marks
-                .of(name, &row.former)
-                .map(|mark| (mark.status, mark.at_us))
-            {
+            let change = match marks.of(name).map(|mark| (mark.status, mark.at_us)) {
                 Some((ErrorStatus::Resolved, at_us)) if row.last_us > at_us => {
                     (wanted != ErrorChange::New).then_some("returned")
                 }
                 Some((ErrorStatus::Resolved | ErrorStatus::Ignored, _)) => None,
-                _ => {
-                    (unknown.contains(&name.as_str()) && !older.contains_key(name)).then_some("new")
-                }
+                _ => (unknown.contains(&name.as_str())
+                    && !row.names().any(|name| older.contains_key(name)))
+                .then_some("new"),
             }?;
             let summary = [&row.kind, &row.message]
                 .into_iter()

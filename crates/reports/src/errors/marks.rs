@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use watershed_grouping::is_earlier;
 use watershed_query::QueryError;
 
 /// The groups of a tenant that are merged into others. Each is a branch in the statements.
@@ -22,15 +23,19 @@ pub enum ErrorStatus {
 }
 
 /// The value of an object.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Mark {
     pub(super) status: ErrorStatus,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    merged_into: Option<String>,
-    /// False in the objects of release 0.1.2, whose names follow its rules for fingerprints.
+    pub(super) merged_into: Option<String>,
+    /// Only for nodes of release 0.1.3, which take an object without it for one of 0.1.2.
     #[serde(default)]
     is_current: bool,
-    #[serde(skip)]
+    /// For an earlier fingerprint: the groups of its events, once they have been looked for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) successors: Option<Vec<String>>,
+    /// The time of the user's change. It is 0 in an object that has not been changed since.
+    #[serde(default)]
     pub(super) at_us: i64,
 }
 
@@ -39,7 +44,11 @@ pub type Change = (String, Option<Mark>);
 
 /// The marks of a tenant.
 #[derive(Debug, Default)]
-pub struct Marks(BTreeMap<String, Mark>);
+pub struct Marks {
+    pub(super) stored: BTreeMap<String, Mark>,
+    /// For each group, the name of the newest mark that applies to it.
+    newest: BTreeMap<String, String>,
+}
 
 /// Checks the form of a fingerprint in a field of a request.
 pub(super) fn check_fingerprint(field: &str, text: &str) -> Result<(), QueryError> {
@@ -51,22 +60,36 @@ pub(super) fn check_fingerprint(field: &str, text: &str) -> Result<(), QueryErro
 }
 
 impl Marks {
-    /// Adds a stored object, with the microsecond of its last change.
-    pub fn add(&mut self, name: String, value: &[u8], at_us: i64) {
-        if let Ok(mark) = serde_json::from_slice(value) {
-            self.0.insert(name, Mark { at_us, ..mark });
-        }
+    /// Takes the stored objects, each with the microsecond of its last change.
+    pub fn new<'a>(objects: impl Iterator<Item = (&'a str, &'a [u8], i64)>) -> Self {
+        let mut marks = Self::default();
+        marks.extend(objects.filter_map(|(name, value, at_us)| {
+            let mark: Mark = serde_json::from_slice(value).ok()?;
+            let at_us = if mark.at_us == 0 { at_us } else { mark.at_us };
+            Some((name.to_owned(), Mark { at_us, ..mark }))
+        }));
+        marks
     }
 
-    pub(super) fn has_former(&self) -> bool {
-        self.0.values().any(|mark| !mark.is_current)
+    pub(super) fn extend(&mut self, marks: impl IntoIterator<Item = (String, Mark)>) {
+        self.stored.extend(marks);
+        let mut all = Vec::from_iter(&self.stored);
+        all.sort_by_key(|(_, mark)| mark.at_us);
+        let pairs = all.into_iter().flat_map(|(name, mark)| {
+            let groups = mark.successors.iter().flatten().chain([name]);
+            let groups = groups.filter(|group| Some(*group) != mark.merged_into.as_ref());
+            groups.map(|group| (group.clone(), name.clone()))
+        });
+        self.newest.clear();
+        self.newest.extend(pairs);
     }
 
     /// The group that has the events of a fingerprint. Two merges at once can form a cycle, whose smallest member wins.
     pub(super) fn group<'a>(&'a self, fingerprint: &'a str) -> &'a str {
         let mut chain = vec![fingerprint];
-        while let Some(next) =
-            (self.0.get(chain[chain.len() - 1])).and_then(|mark| mark.merged_into.as_deref())
+        while let Some(next) = self
+            .of(chain[chain.len() - 1])
+            .and_then(|mark| mark.merged_into.as_deref())
         {
             if let Some(at) = chain.iter().position(|seen| *seen == next) {
                 return chain[at..].iter().min().unwrap_or(&next);
@@ -78,25 +101,30 @@ impl Marks {
 
     /// Each merged fingerprint with its group.
     pub(super) fn merged(&self) -> impl Iterator<Item = (&str, &str)> {
-        let merged = self.0.iter().filter(|(_, mark)| mark.merged_into.is_some());
-        let pairs = merged.map(|(name, _)| (name.as_str(), self.group(name)));
+        let names = self.newest.keys().filter(|name| !is_earlier(name));
+        let pairs = names.map(|name| (name.as_str(), self.group(name)));
         pairs.filter(|(name, group)| name != group)
     }
 
-    /// A group's own mark, or else the newest that release 0.1.2 stored for its events.
-    pub(super) fn of(&self, group: &str, former: &[Option<String>]) -> Option<&Mark> {
-        let inherited = former.iter().flatten().filter_map(|name| self.0.get(name));
-        let inherited = inherited.filter(|mark| !mark.is_current);
-        (self.0.get(group)).or_else(|| inherited.max_by_key(|mark| mark.at_us))
+    pub(super) fn of(&self, group: &str) -> Option<&Mark> {
+        self.stored.get(self.newest.get(group)?)
     }
 
     fn change(&self, name: &str, status: ErrorStatus, merged_into: Option<String>) -> Change {
-        // Without an object, the group could inherit a status.
-        let is_needed = status != ErrorStatus::Open || merged_into.is_some() || self.has_former();
+        let may_apply = |(other, mark): (&String, &Mark)| {
+            let has_it = |all: &Vec<String>| all.iter().any(|one| one == name);
+            is_earlier(other) && mark.successors.as_ref().is_none_or(has_it)
+        };
+        // Without an object, the group would keep the mark of another name.
+        let is_needed = status != ErrorStatus::Open
+            || merged_into.is_some()
+            || is_earlier(name)
+            || self.stored.iter().any(may_apply);
         let mark = Mark {
             status,
             merged_into,
             is_current: true,
+            successors: None,
             at_us: 0,
         };
         (name.to_owned(), is_needed.then_some(mark))

@@ -1,5 +1,6 @@
 //! The statements behind error groups.
 
+use watershed_grouping::{EARLIER_RELEASES, MESSAGE_TYPE, REPORT_GAP_US, is_earlier};
 use watershed_panels::Labels;
 use watershed_query::{QueryError, SearchTerm, search_terms};
 use watershed_schema::sql::literal;
@@ -10,13 +11,15 @@ use crate::whole;
 
 /// Discards most events before their stack traces are parsed.
 const MAY_BE_EXCEPTION: &str =
-    "(error_stack IS NOT NULL OR error_type IS NOT NULL AND error_message IS NOT NULL)";
-const FORMER: &str = "_former_fingerprint(error_type, error_message, error_stack)";
+    "(error_stack IS NOT NULL OR error_type IS NOT NULL AND error_message IS NOT NULL
+    OR event_source = 'sentry' AND event_name = 'message' AND log_level IN ('error', 'fatal'))";
+/// Of those events, the messages that Sentry's SDKs have captured.
+const IS_MESSAGE: &str = "event_source = 'sentry' AND event_name = 'message'";
 /// The columns that mostly the first span of a trace has, and not the one that failed.
 const OF_TRACE: &str =
     "person_id person group_id group actor_id actor_name anonymous_id session_id";
 /// The report whose group an occurrence belongs to.
-const LEADING: &str = "ORDER BY has_stack DESC, is_logged DESC, own";
+const LEADING: &str = "ORDER BY precedence DESC, end_us DESC, own";
 /// Where an exception happened for the visitor.
 pub(super) const CONTEXT: [&str; 7] = [
     "session_id",
@@ -56,10 +59,10 @@ pub(crate) fn condition(
     Ok(Vec::from_iter(parts).join(" AND "))
 }
 
-/// The table `occurrences`: each failure with its group, its number `n` and the `carried` values as `key0` and on.
+/// The table `occurrences`: each failure with its group, its `culprit` and the `carried` values as `key0` and on.
 ///
-/// Within a trace and service, each logger counts on its own, as do the requests; other spans are one report. Reports
-/// with the same message are one failure, except in a page, whose trace lasts as long as it is open.
+/// `watershed_grouping::Failures` joins the reports. One reporter is each logger, all requests, the children of a
+/// span, and Sentry's SDK. The first aggregate joins nothing, but its states are cached.
 /// Events without a fingerprint are in the group `''`: a condition would compute all fingerprints again.
 pub(crate) fn occurrences(condition: &str, marks: &Marks, carried: &[String]) -> String {
     let each = |write: &dyn Fn(usize, &String) -> String| {
@@ -70,31 +73,65 @@ pub(crate) fn occurrences(condition: &str, marks: &Marks, carried: &[String]) ->
                 .map(|(at, value)| write(at, value)),
         )
     };
-    let (read, kept, led) = (
+    let (read, led) = (
         each(&|at, value| format!(", max({value}) AS key{at}")),
-        each(&|at, _| format!(", max(key{at}) AS key{at}")),
         each(&|at, _| format!(", first_value(key{at} {LEADING}) AS key{at}")),
     );
     format!(
-        "WITH reporters AS (
-           SELECT coalesce({}, '') AS own, service_name, coalesce(trace_id, id) AS request,
-             CASE WHEN event_type <> 'trace' THEN concat(event_type, log_logger, CASE WHEN log_message IS NULL THEN '' ELSE ' line' END)
-               WHEN span_kind IN ('server', 'consumer') THEN '' END AS reporter,
-             count(*) AS n, min({MICROS}) AS first_us, max({MICROS}) AS last_us, max(left(error_message, 300)) AS message,
-             bool_or(error_stack IS NOT NULL) AS has_stack, bool_or(event_type = 'snippet') AS is_of_page{read}
-           FROM events WHERE {condition} GROUP BY 1, 2, 3, 4),
-         reports AS (
-           SELECT own, service_name, request, max(CASE WHEN reporter IS NULL THEN 1 ELSE n END) AS n,
-             min(first_us) AS first_us, max(last_us) AS last_us, max(message) AS message, bool_or(has_stack) AS has_stack,
-             bool_or(is_of_page) AS is_of_page, bool_or(coalesce(reporter, '') <> '') AS is_logged{kept}
-           FROM reporters GROUP BY 1, 2, 3),
+        "WITH reports AS (
+           SELECT coalesce({}, '') AS own, service_name, trace_id, id, {MICROS} AS start_us, span_kind, max(span_id) AS span_id,
+             max(CASE WHEN span_kind IN ('server', 'consumer') THEN '' WHEN event_type = 'trace' THEN coalesce(parent_id, id)
+               WHEN event_source = 'sentry' THEN event_name
+               ELSE concat(event_type, log_logger, CASE WHEN log_message IS NULL THEN '' ELSE ' line' END) END) AS reporter,
+             max(TRY_CAST(least(greatest(duration_ms, 0), 1e12) * 1000 AS BIGINT)) AS duration_us, count(duration_ms) AS timed,
+             max(left({}, 300)) AS message, max(left(exception_culprit(error_stack), 300)) AS culprit,
+             max(CASE WHEN json_get(attributes, 'error.fingerprint') IS NOT NULL THEN 4 ELSE 0 END
+               + CASE WHEN error_stack IS NOT NULL THEN 2 ELSE 0 END + CASE WHEN event_type <> 'trace' THEN 1 ELSE 0 END) AS precedence{read}
+           FROM events WHERE {condition} GROUP BY 1, 2, 3, 4, 5, 6),
+         numbered AS (
+           SELECT *, _failure_number(scope, span_kind, reporter, own, message, culprit, span_id, start_us, end_us)
+               OVER (ORDER BY scope, end_us, start_us DESC, id ROWS CURRENT ROW) AS failure
+           FROM (SELECT *, concat(coalesce(trace_id, id), CASE WHEN own = '' THEN '-' ELSE ' ' END, service_name) AS scope,
+             start_us + CASE WHEN timed = 0 AND span_kind IS NOT NULL THEN {REPORT_GAP_US} ELSE duration_us END AS end_us FROM reports)),
          occurrences AS (
-           SELECT service_name, request, CASE WHEN is_of_page OR own = '' OR coalesce(message, '') = '' THEN own
-               ELSE concat(' ', message) END AS failure,
-             first_value(own {LEADING}) AS fingerprint, string_agg(own, ' ') AS members, max(n) AS n,
-             min(first_us) AS first_us, max(last_us) AS last_us, max(message) AS message{led}
-           FROM reports GROUP BY 1, 2, 3)",
-        group_of(marks)
+           SELECT first_value(own {LEADING}) AS fingerprint, string_agg(own, ' ') AS members, max(service_name) AS service_name,
+             min(start_us) AS first_us, max(start_us) AS last_us, first_value(culprit {LEADING}) AS culprit,
+             coalesce(first_value(message {LEADING}), max(message)) AS message{led}
+           FROM numbered GROUP BY failure)",
+        group_of(marks),
+        message()
+    )
+}
+
+fn message() -> String {
+    format!("CASE WHEN {IS_MESSAGE} THEN log_message ELSE error_message END")
+}
+
+/// SQL for the fingerprints of an event in earlier releases, and the condition that one is among `names`.
+/// Each starts with a space, because as a constant it would replace the value of `error_fingerprint`.
+fn earlier(names: &[&str]) -> (String, String) {
+    let values = EARLIER_RELEASES.map(|release| {
+        format!(
+            "concat(' ', _earlier_fingerprint(error_type, error_message, error_stack, '{release}'))"
+        )
+    });
+    let names = Vec::from_iter(names.iter().map(|name| literal(&format!(" {name}")))).join(", ");
+    let conditions = values
+        .each_ref()
+        .map(|value| format!("{value} IN ({names})"));
+    (
+        values.join(" || "),
+        format!("({})", conditions.join(" OR ")),
+    )
+}
+
+/// The groups of the events that had one of these fingerprints, the most frequent first.
+pub(super) fn successors(names: &[&str], from_us: i64, to_us: i64) -> String {
+    let (values, is_named) = earlier(names);
+    format!(
+        "SELECT coalesce(error_fingerprint, '') AS fingerprint, {values} AS earlier, count(*) AS n FROM events
+         WHERE {} AND {MAY_BE_EXCEPTION} AND {is_named} GROUP BY 1, 2 ORDER BY 3 DESC, 1 LIMIT 50000",
+        between(from_us, to_us)
     )
 }
 
@@ -145,30 +182,28 @@ impl<'a> Statements<'a> {
 
     /// The most frequent groups. With `wanted`, its own group comes first, and then those that its reports have joined.
     pub(super) fn groups(&self, wanted: Option<&str>, limit: usize) -> String {
-        let former = if self.marks.has_former() {
-            FORMER
-        } else {
-            "CAST(NULL AS TEXT)"
-        };
+        let without_stack = format!(
+            "CASE WHEN {IS_MESSAGE} AND error_stack IS NOT NULL
+               THEN exception_fingerprint('{MESSAGE_TYPE}', concat(log_logger, ' ', log_template(log_message)), '') END"
+        );
         let carried = [
             "left(error_type, 200)",
-            "left(exception_culprit(error_stack), 300)",
+            &without_stack,
             "left(service_version, 512)",
-            former,
         ];
         let wanted = wanted.map(literal);
         format!(
             "{}
-             SELECT fingerprint, sum(n) AS count, min(first_us) AS first_us, max(last_us) AS last_us,
-               max(key0) AS kind, last_value(message ORDER BY last_us, message) AS message, max(key1) AS culprit,
+             SELECT fingerprint, count(*) AS count, min(first_us) AS first_us, max(last_us) AS last_us,
+               max(key0) AS kind, last_value(message ORDER BY last_us, message) AS message, max(culprit) AS culprit,
                array_slice(array_sort(array_agg(DISTINCT left(service_name, 512)), 'ASC', 'NULLS LAST'), 1, 20) AS services,
                array_slice(array_sort(array_agg(DISTINCT key2), 'DESC', 'NULLS LAST'), 1, 20) AS releases,
-               array_slice(array_sort(array_agg(DISTINCT key3)), 1, 100) AS former, {} AS trend
-             FROM (SELECT *, {} AS bucket FROM occurrences WHERE {})
+               max(key1) AS without_stack, {} AS trend
+             FROM (SELECT *, 1 AS n, {} AS bucket FROM occurrences WHERE {})
              GROUP BY 1 ORDER BY {}2 DESC, 1 LIMIT {limit}",
             occurrences(&self.selected, self.marks, &carried.map(str::to_owned)),
             trend(),
-            self.selection.bucket("first_us"),
+            self.selection.bucket("last_us"),
             (wanted.as_ref()).map_or("true".to_owned(), |name| format!("contains(members, {name})")),
             wanted.map_or_else(String::new, |name| format!("fingerprint = {name} DESC, ")),
         )
@@ -229,9 +264,10 @@ impl<'a> Statements<'a> {
     /// The newest events of a group.
     pub(super) fn recent(&self, group: &str) -> String {
         format!(
-            "SELECT timestamp, id, event_type, service_name, service_version, error_type, error_message,
+            "SELECT timestamp, id, event_type, event_source, service_name, service_version, error_type, {} AS error_message,
                error_stack, data, trace_id, span_id, http_path, {}
              FROM events WHERE {} AND {} ORDER BY timestamp DESC, id DESC LIMIT 20",
+            message(),
             CONTEXT.join(", "),
             self.selected,
             self.of_groups(&[group])
@@ -252,14 +288,16 @@ impl<'a> Statements<'a> {
         )
     }
 
-    /// The newest event of a group at any time. A link can have the fingerprint of release 0.1.2.
-    pub(super) fn newest(&self, group: &str) -> String {
+    /// The newest event of a group, which a link can name by an earlier fingerprint.
+    pub(super) fn newest(&self, group: &str, is_selected: bool) -> String {
+        let events = match is_earlier(group) {
+            true => earlier(&[group]).1,
+            false => self.of_groups(&[group]),
+        };
         format!(
             "SELECT timestamp, error_fingerprint AS fingerprint, {MICROS} AS value FROM events
-             WHERE {MAY_BE_EXCEPTION} AND error_fingerprint IS NOT NULL AND ({} OR {FORMER} = {})
-             ORDER BY timestamp DESC LIMIT 1",
-            self.of_groups(&[group]),
-            literal(group)
+             WHERE {} AND error_fingerprint IS NOT NULL AND {events} ORDER BY timestamp DESC LIMIT 1",
+            if is_selected { &self.selected } else { MAY_BE_EXCEPTION }
         )
     }
 }

@@ -8,8 +8,8 @@ use watershed_schema::{Column, EventType};
 use super::reader::Reader;
 use super::source::{Batch, Chunks, Source};
 use super::target::Target;
-use crate::derived::Derived;
 use crate::derived::choice::{self, Choice};
+use crate::derived::{Derived, FINGERPRINT_PATHS};
 use crate::storage::Files;
 use crate::{LakeError, schema};
 
@@ -46,6 +46,11 @@ pub(super) async fn derived(
                 choice.add(column, &read(&inputs, &chunks, field)?);
             }
             None => {}
+        }
+    }
+    for (column, path) in FINGERPRINT_PATHS {
+        if field(column).is_some() && (to.has(Column::ErrorType) || to.has(Column::ErrorStack)) {
+            choice.add_path(column, path);
         }
     }
     Ok(choice.finish())

@@ -99,7 +99,8 @@ async fn derived_paths_have_the_values_of_random_documents() {
 }
 
 /// Statements that need nothing but derived values of `attributes`, `data` and `log_message`.
-const STATEMENTS: [&str; 12] = [
+const STATEMENTS: [&str; 13] = [
+    "SELECT error_fingerprint, min(timestamp) FROM events WHERE error_type IS NOT NULL GROUP BY 1 ORDER BY 1",
     "SELECT count(*) FROM events WHERE attributes.app.plan = 'plan 1'",
     "SELECT attributes['app.plan'], count(*) FROM events WHERE timestamp > to_timestamp_micros(9) GROUP BY 1 ORDER BY 1",
     "SELECT upper(attributes->>'app.plan'), sum(CAST(attributes.orderSize AS INT)) FROM events GROUP BY 1 ORDER BY 1",
@@ -119,6 +120,10 @@ async fn spans(theirs: u32) -> Table {
         let (plan, mixed) = (n % 3, if n % 4 == 0 { "\"x\"" } else { "7" });
         let attributes = format!(r#"{{"app.plan":"plan {plan}","orderSize":{n},"mixed":{mixed}}}"#);
         row.json(Column::Attributes, &attributes);
+        if n % 50 == 0 {
+            row.str(Column::ErrorType, "Timeout");
+            row.str(Column::ErrorMessage, "no response");
+        }
         if n % 7 > 0 {
             let (kind, threshold) = (n % 6, ["0", "8", "c"][plan as usize]);
             let data = format!(r#"{{"kind":{kind},"trace_state":"ot=th:{threshold}"}}"#);
