@@ -29,7 +29,7 @@ const desk = await startDesk(server, variables, (folder) => {
       tracesSampleRate: 1,
       propagateTraceparent: true,
       integrations: [Sentry.browserTracingIntegration()],
-      beforeSend: (event) => ({ ...event, tags: { ...event.tags, "session.id": watershed.sessionId } }),
+      beforeSend: (event) => ({ ...event, tags: { ...event.tags, "session.id": window.watershed?.sessionId } }),
     });
     const { identify } = watershed;
     watershed.identify = (id) => (Sentry.setUser({ id }), identify(id));
@@ -86,4 +86,12 @@ test("each bug is one group in both releases, with its line, person, replay and 
   await page.goBack();
   await press(page, "Watch replay");
   await page.frameLocator("iframe").getByText("Tea order").first().waitFor({ state: "attached" });
+});
+
+test("the page is a service, and the script leaves out the SDK's requests", async () => {
+  const { groups } = await server.json("/v1/services");
+  assert(groups.find((one) => one.name === "desk_errors").requests > 0);
+  const fetched = await server.sql("SELECT DISTINCT http_path FROM events WHERE event_name = 'fetch.request'");
+  assert(fetched.length > 0);
+  assert.doesNotMatch(JSON.stringify(fetched), /envelope/);
 });

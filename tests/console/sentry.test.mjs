@@ -159,9 +159,9 @@ sentry_sdk.flush(60)
     run(join(TARGET, "foreign/python/bin/python"), [file], { env: { SENTRY_DSN, CARD: "card-of-ann" } });
   await python(dsn(server, await key("billing", "ingest")));
   const { all, lines } = await groupsOf(server, "service:billing resource_ns:staging");
-  assert.deepEqual(lines.slice(0, 1), ["charge (billing.py) 1 3"]);
-  assert.match(all[0].occurrences[0].error_stack, /KeyError: 'limit'.*direct cause.*ValueError: declined$/s);
-  assert.match(failedLine(all[0].occurrences[0]), /billing.py:8 raise ValueError/);
+  assert.deepEqual(lines, ["<module> (billing.py) 2 3", "charge (billing.py) 1 3"]);
+  assert.match(all[1].occurrences[0].error_stack, /KeyError: 'limit'.*direct cause.*ValueError: declined$/s);
+  assert.match(failedLine(all[1].occurrences[0]), /billing.py:8 raise ValueError/);
   const logged = await server.sql(
     "SELECT count(*) AS n FROM events WHERE is_error AND log_message LIKE 'order % failed'",
   );

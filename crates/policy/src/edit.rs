@@ -94,7 +94,7 @@ impl<'a> Fates<'a> {
             let (row, mut edits) = (self.batch.row(at), self.edits(at, &mut removal)?);
             if let Some(share) = self.rows[at].sampled() {
                 let data = edits.result(row, Column::Data)?.unwrap_or_default();
-                if let Some(data) = sampling::weighted(row, &data, share) {
+                if let Some(data) = sampling::weighted(row, &data, share, self.follows_sender) {
                     edits.set(Column::Data, data);
                 }
             }

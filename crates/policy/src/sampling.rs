@@ -8,28 +8,41 @@ use watershed_work::spend;
 const TRACE_STATE: &str = "trace_state";
 
 /// Whether an event is in the share that is kept. Without `follows_sender`, the decision is that of
-/// release 0.1.3, which ignores the trace state.
+/// release 0.1.3, which ignores the trace state and the source.
 pub(crate) fn is_kept(row: Row<'_>, share: f64, follows_sender: bool) -> bool {
     let state = follows_sender.then(|| state_of(row)).flatten();
-    TraceState(&state.unwrap_or_default()).is_kept(key(row), share)
+    TraceState(&state.unwrap_or_default()).is_kept(key(row, follows_sender), share)
 }
 
 /// The `data` of a kept event, with the threshold of its earlier sampling and this one together.
-pub(crate) fn weighted(row: Row<'_>, data: &str, share: f64) -> Option<String> {
+pub(crate) fn weighted(
+    row: Row<'_>,
+    data: &str,
+    share: f64,
+    follows_sender: bool,
+) -> Option<String> {
     let (Members(mut members), state) = take_state(data)?;
-    let state = serde_json::to_string(&TraceState(&state).sampled(key(row), share)).ok()?;
+    let state =
+        serde_json::to_string(&TraceState(&state).sampled(key(row, follows_sender), share)).ok()?;
     members.push((TRACE_STATE.to_owned(), &state));
     Some(object(members))
 }
 
 /// The events with the same key are kept or dropped together.
-fn key(row: Row<'_>) -> &str {
+fn key(row: Row<'_>, follows_sender: bool) -> &str {
     let text = |column| {
         row.get(column)
             .ok()??
             .as_str()
             .filter(|text| !text.is_empty())
     };
+    // Outside a request, Sentry's SDKs keep one trace for the life of the process.
+    if follows_sender
+        && text(Column::EventSource) == Some("sentry")
+        && text(Column::EventType) == Some("log")
+    {
+        return text(Column::Id).unwrap_or_default();
+    }
     let columns = [Column::TraceId, Column::SessionId, Column::Id];
     columns.into_iter().find_map(text).unwrap_or_default()
 }

@@ -91,7 +91,8 @@ impl Reader {
             let has = format!("ILIKE {}", literal(&format!("%{part}%")));
             let sql = format!(
                 "SELECT person_id AS id FROM events WHERE person_id IS NOT NULL AND (actor_id = {exact} OR anonymous_id = {exact}
-                   OR actor_name {has} OR event_name = 'identify' AND (actor_id {has} OR json_get(traits, 'email') {has}))
+                   OR actor_name {has} OR event_name = 'identify' AND (actor_id {has} OR json_get(traits, 'email') {has})
+                   OR event_source = 'sentry' AND json_get(attributes, 'user.email') {has})
                  GROUP BY 1 ORDER BY person_id = {exact} DESC, max(timestamp) DESC LIMIT {LISTED_MAX}"
             );
             events = match self.ids(sql).await? {

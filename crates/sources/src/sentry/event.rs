@@ -9,6 +9,7 @@ use super::stack::Exception;
 use super::{Envelope, inner, list, message};
 use crate::attributes::Attributes;
 use crate::json::{Loose as _, Members, Object, quoted};
+use crate::normalize::log_level;
 use crate::rows::{Row, Rows};
 use crate::{Fault, Warning};
 
@@ -21,7 +22,11 @@ pub(super) fn add(
     rows: &mut Rows<'_>,
 ) -> Result<(), Fault> {
     let message = message::of(event);
-    let exception = Exception::of(event, message.is_some());
+    let level = event.text("level").or_absent().unwrap_or("error".into());
+    // A stack trace would put a lesser message into a group.
+    let is_error = matches!(log_level(0, &level), Some("error" | "fatal"));
+    let exception =
+        Exception::of(event, message.as_ref()).filter(|one| is_error || !one.is_message);
     if let Some(reason) = exception.as_ref().and_then(Exception::truncation) {
         rows.warn_with(Warning::TruncatedValue, || reason);
     }
@@ -31,13 +36,12 @@ pub(super) fn add(
             Some(id) => row.id(&id),
             None => row.id_of_position(time_us),
         }
-        row.name(if exception.is_some() {
+        row.name(if exception.as_ref().is_some_and(|one| !one.is_message) {
             "exception"
         } else {
             "message"
         });
         row.time(time_us)?;
-        let level = event.text("level").or_absent().unwrap_or("error".into());
         row.level(&level);
         row.text(
             Column::LogMessage,

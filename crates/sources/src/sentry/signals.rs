@@ -227,6 +227,10 @@ const CLIENT: u8 = 3;
 
 /// OTLP's number for the kind that a span names, or that follows from its operation.
 fn kind_of(named: Option<String>, operation: &str) -> u8 {
+    // They are the requests of a page's service.
+    if matches!(operation, "pageload" | "navigation") {
+        return SERVER;
+    }
     let kinds = ["internal", "server", "client", "producer", "consumer"];
     let named = kinds.into_iter().zip(1..).find(|(kind, _)| {
         named

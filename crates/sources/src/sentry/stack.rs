@@ -25,13 +25,29 @@ pub(super) struct Exception<'a> {
     /// The reported one first.
     chain: Vec<Link<'a>>,
     skipped_causes: usize,
+    /// Whether it is only the place where a message was captured.
+    pub(super) is_message: bool,
     platform: Cow<'a, str>,
+}
+
+/// The reason why an exception is listed after the reported one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Relation {
+    Cause,
+    /// Python was handling it.
+    Context,
+    Member,
+    Suppressed,
+    CauseOfSuppressed,
 }
 
 struct Link<'a> {
     kind: String,
     message: Cow<'a, str>,
     handled: Option<&'a RawValue>,
+    /// Its `exception_id` and `parent_id`.
+    ids: [Option<i64>; 2],
+    relation: Relation,
     /// The innermost last.
     frames: Vec<&'a RawValue>,
     skipped_frames: usize,
@@ -42,10 +58,19 @@ impl<'a> Link<'a> {
         let name = |name| value.text(name).or_absent().filter(|text| !text.is_empty());
         let all = list::items(inner(value, "stacktrace").raw("frames"));
         let (frames, skipped_frames) = list::last(all, FRAMES_MAX);
+        let mechanism = inner(value, "mechanism");
+        let relation = match (&*text(&mechanism, "type"), &*text(&mechanism, "source")) {
+            ("suppressed", _) => Relation::Suppressed,
+            (_, "__context__") => Relation::Context,
+            (_, source) if source.ends_with(']') => Relation::Member,
+            _ => Relation::Cause,
+        };
         Self {
+            ids: ["exception_id", "parent_id"].map(|name| mechanism.int(name).or_absent()),
+            relation,
             kind: Vec::from_iter(name("module").into_iter().chain(name("type"))).join("."),
             message: value.id("value").or_absent().unwrap_or_default(),
-            handled: inner(value, "mechanism").raw("handled"),
+            handled: mechanism.raw("handled"),
             frames,
             skipped_frames,
         }
@@ -54,6 +79,13 @@ impl<'a> Link<'a> {
     /// The innermost first.
     fn frames(&self) -> impl DoubleEndedIterator<Item = Object<'a>> {
         self.frames.iter().rev().copied().filter_map(Object::of)
+    }
+
+    fn is_suppressed(&self) -> bool {
+        matches!(
+            self.relation,
+            Relation::Suppressed | Relation::CauseOfSuppressed
+        )
     }
 
     fn kind(&self) -> &str {
@@ -67,6 +99,16 @@ impl<'a> Link<'a> {
     fn title(&self) -> String {
         format!("{}: {}", self.kind(), self.message)
     }
+}
+
+/// The thread that has crashed, or else the current or the first one, if it has frames.
+fn thread_of<'a>(event: &Object<'a>) -> Option<Link<'a>> {
+    let threads = list::values(event, "threads").filter_map(Object::of);
+    let lacks = |thread: &Object<'_>| {
+        ["crashed", "current"].map(|name| thread.bool(name).or_absent() != Some(true))
+    };
+    let thread = threads.min_by_key(lacks)?.only(|name| name == "stacktrace");
+    Some(Link::of(&thread)).filter(|link| !link.frames.is_empty())
 }
 
 fn text<'a>(frame: &Object<'a>, name: &'static str) -> Cow<'a, str> {
@@ -87,16 +129,46 @@ fn function<'a>(frame: &Object<'a>) -> Cow<'a, str> {
 }
 
 impl<'a> Exception<'a> {
-    /// `None` for a message, to which SDKs attach a stack as an exception without a type.
-    pub(super) fn of(event: &Object<'a>, has_message: bool) -> Option<Self> {
+    /// SDKs attach the stack of a message as an exception without a type, or in `threads`. `None` without one.
+    pub(super) fn of(event: &Object<'a>, message: Option<&Cow<'a, str>>) -> Option<Self> {
         let (kept, skipped_causes) = list::last(list::values(event, "exception"), CHAIN_MAX);
         let kept = kept.into_iter().rev().filter_map(Object::of);
-        let chain = Vec::from_iter(kept.map(|value| Link::of(&value)));
-        let is_message = has_message && chain.first()?.kind.is_empty();
-        (!is_message && !chain.is_empty()).then(|| Self {
+        let mut chain = Vec::from_iter(kept.map(|value| Link::of(&value)));
+        if chain.first().is_none_or(|first| first.frames.is_empty())
+            && let Some(thread) = thread_of(event)
+        {
+            match chain.first_mut() {
+                Some(first) => {
+                    (first.frames, first.skipped_frames) = (thread.frames, thread.skipped_frames);
+                }
+                None => chain.push(thread),
+            }
+        }
+        for at in 1..chain.len() {
+            let [_, parent] = chain[at].ids;
+            let is_below = |other: &Link<'_>| {
+                other.is_suppressed() && parent.is_some() && other.ids[0] == parent
+            };
+            if chain[at].relation == Relation::Cause && chain[..at].iter().any(is_below) {
+                chain[at].relation = Relation::CauseOfSuppressed;
+            }
+        }
+        let (first, platform) = (chain.first_mut()?, text(event, "platform"));
+        let message = message.filter(|_| first.kind.is_empty());
+        if let Some(message) = message {
+            first.frames.first()?;
+            // Go's SDK reports a panic with a text as a message.
+            (first.kind, first.message) = if platform == "go" && text(event, "level") == "fatal" {
+                ("panic".to_owned(), message.clone())
+            } else {
+                (String::new(), "a message was captured here".into())
+            };
+        }
+        Some(Self {
+            is_message: message.is_some(),
             chain,
             skipped_causes,
-            platform: text(event, "platform"),
+            platform,
         })
     }
 
@@ -115,12 +187,14 @@ impl<'a> Exception<'a> {
 
     pub(super) fn write(&self, data: &mut Members, row: &mut Row<'_, '_>) {
         let reported = &self.chain[0];
-        row.text(Column::Outcome, Some("error"));
-        row.text(Column::ErrorType, Some(reported.kind()));
-        row.text(
-            Column::ErrorMessage,
-            Some(&reported.message).filter(|text| !text.is_empty()),
-        );
+        if !self.is_message || !reported.kind.is_empty() {
+            row.text(Column::Outcome, Some("error"));
+            row.text(Column::ErrorType, Some(reported.kind()));
+            row.text(
+                Column::ErrorMessage,
+                Some(&reported.message).filter(|text| !text.is_empty()),
+            );
+        }
         row.text(Column::ErrorStack, Some(self.stack().trim_end()));
         data.maybe("handled", reported.handled.map(RawValue::get));
         let own = reported
@@ -140,29 +214,38 @@ impl<'a> Exception<'a> {
     fn stack(&self) -> String {
         let mut out = String::new();
         if self.platform == "python" {
-            for (at, link) in self.chain.iter().rev().enumerate() {
-                out += if at > 0 {
-                    "\nThe above exception was the direct cause of the following exception:\n\n"
-                } else {
-                    ""
-                };
+            for (at, link) in self.chain.iter().enumerate().rev() {
                 out += "Traceback (most recent call last):\n";
                 link.frames()
                     .rev()
                     .for_each(|frame| self.write_frame(&frame, &mut out));
                 out.extend([&link.title(), "\n"]);
+                out += match link.relation {
+                    _ if at == 0 => "",
+                    Relation::Member => "\nThe above exception is a member of a group below:\n\n",
+                    Relation::Context => {
+                        "\nDuring handling of the above exception, another exception occurred:\n\n"
+                    }
+                    _ => {
+                        "\nThe above exception was the direct cause of the following exception:\n\n"
+                    }
+                };
             }
             return out;
         }
         for (at, link) in self.chain.iter().enumerate() {
-            let cause = if self.platform == "java" {
-                "Caused by: "
-            } else {
-                "  [cause]: "
+            let (label, indent) = match (&*self.platform, link.relation) {
+                _ if at == 0 => ("", ""),
+                ("java", Relation::Suppressed) => ("\tSuppressed: ", "\t"),
+                ("java", Relation::CauseOfSuppressed) => ("\tCaused by: ", "\t"),
+                ("java", _) => ("Caused by: ", ""),
+                _ => ("  [cause]: ", ""),
             };
-            out.extend([if at > 0 { cause } else { "" }, &link.title(), "\n"]);
-            link.frames()
-                .for_each(|frame| self.write_frame(&frame, &mut out));
+            out.extend([label, &link.title(), "\n"]);
+            for frame in link.frames() {
+                out += indent;
+                self.write_frame(&frame, &mut out);
+            }
         }
         out
     }
