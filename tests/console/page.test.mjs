@@ -94,6 +94,13 @@ test("with the tags of Add data, an error leads from Errors to its moment in the
   assert.match((await rows(viewer).allInnerTexts()).join(), /TypeError Cannot read.*GET \/api\/reset network error/s);
 });
 
+test("an error has its causes, also in a cycle, and its own fingerprint", async (t) => {
+  const { page, expect } = await open(t, snippet());
+  await page.evaluate(`const error = new AggregateError([new RangeError("inner"), null], "outer");
+    reportError(Object.assign(error, { cause: error, fingerprint: ["a"] }))`);
+  await expect("json_get(data, 'fingerprint')", "error_stack LIKE '%[cause]: RangeError: inner%'", ['["a"]']);
+});
+
 test("anything can be thrown, and errors are limited in number and size", async (t) => {
   const { page, warnings, expect } = await open(t, snippet());
   await page.evaluate(

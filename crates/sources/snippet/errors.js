@@ -38,6 +38,10 @@ const reporter = ({ attempt, clean, plain, warn, hold, source }) => {
     return kept
   }
 
+  /** The stacks of its cause, or of the errors that it joins. @param {any} error @returns {string} */
+  const causes = (error, left = 4) => attempt(() => [error.cause, error.errors].flat().slice(0, left).map((one) =>
+    one?.stack ? "\n \x20[cause]: " + one + "\n" + one.stack.replace(one + "\n", "") + causes(one, left - 1) : "").join("")) || ""
+
   // An error object that is logged, captured and thrown is one entry. It is another only if it goes uncaught again.
   /** @type {WeakMap<object, Entry>} */
   const entries = new WeakMap()
@@ -46,9 +50,9 @@ const reporter = ({ attempt, clean, plain, warn, hold, source }) => {
     const isObject = thrown === Object(thrown), known = entries.get(thrown)
     if (known && (known.handled || more.handled)) return Object.assign(known, more, more.handled ? { handled: known.handled } : { name })
     message = clean(String(thrown?.message ?? (isObject ? "object with " + Object.keys(thrown) : thrown ?? message))).slice(0, 1e3)
-    stack = clean(String(thrown?.stack || stack).split("\n").filter((line) => !line.includes(source)).join("\n")).slice(0, 8e3)
+    stack = clean(((thrown?.stack || stack) + causes(thrown)).split("\n").filter((line) => !line.includes(source)).join("\n")).slice(0, 8e3)
     const errorType = String(thrown?.name || (name === "error" ? "Error" : "UnhandledRejection")).slice(0, 200)
-    const entry = { entryType: "error", name, errorType, message, stack, ...more }
+    const entry = { entryType: "error", name, errorType, message, stack, fingerprint: bounded([thrown?.fingerprint])[0], ...more }
     if (isObject) entries.set(thrown, entry)
     send("errors", message + stack, entry)
   })

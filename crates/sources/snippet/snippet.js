@@ -27,8 +27,7 @@
   const now = () => performance.now()
   // Bound before the console is watched, so that our warnings are not reported.
   const warn = console.warn.bind(console, "watershed:")
-  const isOurs = (url) => url.startsWith(base + "/v1/")
-  const { fetch } = w
+  const isOurs = (url) => url.startsWith(base + "/v1/") || /\/api\/\d+\/envelope/.test(url), { fetch } = w
 
   // Secrets in URLs, wherever a text has one: user and password, and the values of these parameters, also in a URL that
   // is itself a parameter. The position in a stack frame and the end of a CSS url() stay. src/redact/url.rs has the same names.

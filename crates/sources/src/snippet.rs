@@ -5,8 +5,8 @@
 //! (form: `browser.rs`). `timeOrigin` is `performance.timeOrigin`, milliseconds since 1970: without it, and without a
 //! `timestamp`, an entry has the time of its arrival. What has no column, and the times that columns are differences of,
 //! stay in `data`. The script adds `method` and `failure` to a request that failed, and `spanId` to one whose trace it began.
-//! An entry whose `entryType` is `error`
-//! is an exception (`exception.rs`). One with `console` is a log row: `{"name":…,"level":…,"message":[argument, …]}`.
+//! An entry whose `entryType` is `error` is an exception (`exception.rs`). One with `console` is a log row:
+//! `{"name":…,"level":…,"message":[argument, …]}`.
 
 mod exception;
 mod script;

@@ -17,6 +17,9 @@ const SOURCE: &[u8] = concat!(
     "}\n"
 )
 .as_bytes();
+/// Frequent variables, which are served as their initial in upper case. They must not occur in
+/// a template literal, or as a member that is sent.
+const SHORTENED: [&[u8]; 3] = [b"attempt", b"session", b"waiting"];
 const LENGTH: usize = copy(&mut [0; SOURCE.len()]);
 
 const fn bytes() -> [u8; LENGTH] {
@@ -50,10 +53,35 @@ const fn copy(into: &mut [u8]) -> usize {
             continue;
         }
         quote = quote_after(quote, here);
-        into[to] = here;
-        (from, to) = (from + 1, to + 1);
+        let length = if quote == 0 && !is_word(before) {
+            shortened_length(from)
+        } else {
+            1
+        };
+        into[to] = if length > 1 {
+            here.to_ascii_uppercase()
+        } else {
+            here
+        };
+        (from, to) = (from + length, to + 1);
     }
     to
+}
+
+/// The length of the word that starts here if it is one of [`SHORTENED`], or else 1.
+const fn shortened_length(from: usize) -> usize {
+    let mut names = SHORTENED.as_slice();
+    while let [name, others @ ..] = names {
+        let mut at = 0;
+        while at < name.len() && SOURCE[from + at] == name[at] {
+            at += 1;
+        }
+        if at == name.len() && !is_word(SOURCE[from + at]) {
+            return at;
+        }
+        names = others;
+    }
+    1
 }
 
 const fn starts_line(mut at: usize) -> bool {
