@@ -61,6 +61,12 @@ describe("in workerd", { concurrency: true }, () => {
       await eventually(async () => assert.deepEqual([(await stored(tenant)) - before, reported(lines)], expected));
     });
 
+  test("with a Tail Worker and a node that refuses, each visitor is served, and both report their losses", async (t) => {
+    const { post, lines } = await startWorker(t, (await OUTAGES.refuses()).url, { ...shop, tail: "tails" });
+    for (const _ of range(3)) assert.equal((await post("/signup")).status, 200);
+    await eventually(() => assert.equal(reported(lines), 6));
+  });
+
   test("all that is queued has one deadline and few subrequests, and an awaited call still rejects", async (t) => {
     const node = await proxy(t, "failing", () => 503);
     const worker = app(`export default { async fetch(request, env, ctx) {

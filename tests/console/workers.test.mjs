@@ -15,8 +15,8 @@ const manual = readFileSync(join(ROOT, "docs/workers.md"), "utf8");
 const named = (name, length) => Array.from({ length }, (_, number) => name + number);
 const [BUYERS, GUESTS, SLOW, EXPIRED] = [named("ada", 3), named("guest", 2), named("slow", 4), named("expired", 3)];
 
-async function node(t) {
-  const server = await startServer();
+async function node(t, settings) {
+  const server = await startServer(settings);
   t.after(server.kill);
   const lines = async (sql) => (await server.sql(sql)).map((row) => Object.values(row).join(" ")).sort();
   return {
@@ -101,6 +101,14 @@ for (const tail of [undefined, "tails", "streamingTails"]) {
     await click(rows(page).filter({ hasText: /POST \/checkout.*500/s }));
     await press(page, "Open trace");
     assert.match(await page.locator("main").innerText(), /POST \/checkout\/:card.*the card has expired/s);
+
+    const mentions = async () =>
+      (await server.sql("SELECT * FROM events WHERE service_name = 'shop'"))
+        .filter((row) => row.http_method !== "GET" && JSON.stringify(row).includes(GUESTS[0]))
+        .map((row) => JSON.stringify(row));
+    assert((await mentions()).length > 0);
+    await server.cli("lake", "delete", "--tenant", "default", "--actor", GUESTS[0]);
+    assert.deepEqual(await mentions(), []);
   });
 }
 
@@ -168,8 +176,8 @@ test("with streamingTails, the outgoing calls of concurrent messages stay apart"
   );
 });
 
-for (const tail of [undefined, "streamingTails"])
-  test(`with ${tail ?? "no tail"}, an error in overlapping calls of an object names its own person`, async (t) => {
+for (const [tail, gap] of [undefined, "tails", "streamingTails"].flatMap((tail) => [0, 40].map((gap) => [tail, gap])))
+  test(`with ${tail ?? "no tail"}, an error in calls of an object ${gap} ms apart names its own person`, async (t) => {
     const { server, expect } = await node(t);
     const script = bundle(`${IMPORTS} import { DurableObject } from "cloudflare:workers";
       export class Cart extends DurableObject {
@@ -184,13 +192,35 @@ for (const tail of [undefined, "streamingTails"])
         }
       }
       export default { fetch: (request, env) => Promise.allSettled([..."123"].map((user) =>
-        scheduler.wait(user * 40).then(() => env.CART.getByName("a").add(user)))).then(() => new Response()) }`);
+        Promise.resolve(${gap} && scheduler.wait(user * ${gap})).then(() => env.CART.getByName("a").add(user)))).then(() => new Response()) }`);
     await (await startWorker(t, server.http, { script, tail, durableObjects: shop.durableObjects })).post("/");
-    await expect("SELECT count(*) FROM events WHERE event_name = 'Cart.add'", ["3"]);
-    await expect("SELECT DISTINCT left(trace_id, 2), actor_id FROM events WHERE error_message = 'no'", [
-      "11 1",
-      "22 2",
-    ]);
+    await expect("SELECT count(*) FROM events WHERE event_name = 'Cart.add' AND is_request", ["3"]);
+    const failed = "SELECT left(trace_id, 2), actor_id, event_name, outcome FROM events WHERE error_message = 'no'";
+    await expect(failed, ["11 1 Cart.add error", "22 2 Cart.add error"]);
+    const { all } = await groupsOf(server, "");
+    assert.deepEqual(
+      all.map((one) => `${one.count} ${one.person_ids}`),
+      ["2 1,2"],
+    );
+  });
+
+for (const tail of [undefined, "tails", "streamingTails"])
+  test(`with ${tail ?? "no tail"}, a key for ingest is enough, and an error chooses its group`, async (t) => {
+    const { server, expect } = await node(t, { admin_key: crypto.randomUUID() });
+    const key = (await server.cli("keys", "create", "--tenant", "default", "--scope", "ingest")).trim();
+    const script = bundle(`${IMPORTS} export default { fetch(request, env, ctx) {
+      const $ = createTrackContext({ url: env.WATERSHED_URL, key: env.WATERSHED_KEY, tail: env.HAS_TAIL, ctx, traceparent: joinTrace(request) });
+      return $.observe(request, async () => {
+        await $.track.Tried();
+        throw Object.assign(new Error("no"), { fingerprint: ["{{ default }}", request.url] });
+      }) } }`);
+    const { post } = await startWorker(t, server.http, { script, tail, key });
+    for (const path of ["/a", "/a", "/b"]) await post(path);
+    await expect("SELECT count(*) FROM events WHERE is_request OR event_name = 'Tried'", ["6"]);
+    assert.deepEqual(
+      (await server.json("/v1/errors")).groups.map((one) => one.count),
+      [2, 1],
+    );
   });
 
 test("the script keeps a request's own traceparent, and adds none for other origins", async (t) => {

@@ -21,6 +21,8 @@ export interface Exception {
   name?: string;
   message: string;
   stack?: string | undefined;
+  /** The JSON of the error's own member of this name, which chooses its group. */
+  fingerprint?: string | undefined;
 }
 
 export interface Call {

@@ -47,8 +47,21 @@ function printable(value: unknown): unknown {
   }
 }
 
+/** The stack trace, with those of its cause or of the errors that it joins. */
+function stackOf({ stack, cause, errors }: Error & { errors?: unknown }, left = 4): string | undefined {
+  const inner = [cause, errors]
+    .flat()
+    .slice(0, left)
+    .filter((one) => one instanceof Error);
+  return stack && [stack, ...inner.map((one) => stackOf(one, left - 1))].join("\n  [cause]: ");
+}
+
 function exceptionOf(thrown: unknown): Exception {
-  if (thrown instanceof Error) return { name: thrown.name, message: thrown.message, stack: thrown.stack };
+  if (thrown instanceof Error) {
+    const { name, message, fingerprint }: Error & { fingerprint?: unknown } = thrown;
+    const parts = [fingerprint].flat().filter((part) => typeof part === "string" || typeof part === "number");
+    return { name, message, stack: stackOf(thrown), fingerprint: parts.length ? JSON.stringify(parts) : undefined };
+  }
   return {
     name: "Error",
     message: typeof thrown === "object" ? Object.prototype.toString.call(thrown) : String(thrown),

@@ -6,6 +6,7 @@
 
 import type { Call } from "./calls.js";
 import { CALL_SPAN, readMark } from "./marks.js";
+import { randomHex } from "./platform.js";
 
 export interface Script {
   scriptName?: string | null | undefined;
@@ -114,8 +115,11 @@ export class Stream {
     const known = this.#calls.get(traceparent);
     if (spanId) this.#current = known ?? moved;
     Object.assign((this.#current ?? this.#base).notes, notes);
-    if (spanId && !known && notes?.error)
-      this.#sendAlone({ ...line, event: { ...notes.error, type: "exception" } }, undefined);
+    if (spanId && !known && notes?.error) {
+      // Its own invocation does not know of its failure, which becomes a span below it.
+      const { durationMs, ...others } = moved.notes;
+      this.#sendCall({ ...moved, spanId: randomHex(8), parent: spanId, notes: others }, line);
+    }
     if (isStart) this.#start();
   }
 
@@ -177,19 +181,22 @@ export class Stream {
     const isBatch = (first.event.info as { type?: string } | undefined)?.type === "queue";
     const all = [...new Set(this.#calls.values())];
     const own = (isBatch ? (this.#thrower ?? all.at(-1)) : all[0]) ?? this.#base;
-    const opening = (call: Placed, event: StreamEvent["event"]) => ({
-      ...placed({ ...first, event: { ...event, spanId: call.spanId } }, call, call.parent),
-      timestamp: isBatch || call !== own ? call.timestamp : first.timestamp,
-      notes: call.notes,
-    });
-    this.#send([opening(own, first.event), ...[...others, outcome].map((other) => placed(other, own, own.spanId))]);
-    for (const call of all.filter((other) => other !== own)) {
-      const start = opening(call, isBatch ? first.event : { type: "spanOpen", name: call.notes.name ?? "invocation" });
-      const end = placed({ ...outcome, event: { type: "outcome", outcome: "ok" } }, call, call.spanId);
-      this.#send(
-        [start, end].map((one) => ({ ...one, invocationId: `${first.invocationId}-${call.spanId}`, part: true })),
-      );
-    }
+    const onset = { ...this.#opening(own, first.event), timestamp: (isBatch ? own : first).timestamp };
+    this.#send([onset, ...[...others, outcome].map((other) => placed(other, own, own.spanId))]);
+    for (const call of all) if (call !== own) this.#sendCall(call, outcome, isBatch ? first.event : undefined);
+  }
+
+  #opening(call: Placed, event: StreamEvent["event"]) {
+    const first = { ...this.#root.first, event: { ...event, spanId: call.spanId } };
+    return { ...placed(first, call, call.parent), timestamp: call.timestamp, notes: call.notes };
+  }
+
+  /** A span that ends with `last`. With an `onset` it is a request. */
+  #sendCall(call: Placed, last: StreamEvent, onset?: StreamEvent["event"]): void {
+    const start = this.#opening(call, onset ?? { type: "spanOpen", name: call.notes.name ?? "invocation" });
+    const end = placed({ ...last, event: { type: "outcome", outcome: "ok" } }, call, call.spanId);
+    const invocationId = `${start.invocationId}-${call.spanId}`;
+    this.#send([start, end].map((one) => ({ ...one, invocationId, part: true })));
   }
 }
 

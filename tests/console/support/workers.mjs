@@ -46,14 +46,20 @@ export async function buildShop() {
 }
 
 /** `tail` is `tails`, `streamingTails` or nothing. `lines` receives what the Workers print. */
-export async function startWorker(t, node, { script, tail, ...options }) {
+export async function startWorker(t, node, { script, tail, key, ...options }) {
   const [lines, root] = [[], temporaryFolder()];
   const worker = (name, contents) => ({
     name,
     modulesRoot: root,
     modules: [{ type: "ESModule", path: join(root, `${name}.js`), contents }],
     compatibilityDate: config.compatibility_date,
-    bindings: { ...config.vars, WATERSHED_URL: node, WATERSHED_SERVICE: "shop", HAS_TAIL: Boolean(tail) },
+    bindings: {
+      ...config.vars,
+      ...(key && { WATERSHED_KEY: key }),
+      WATERSHED_URL: node,
+      WATERSHED_SERVICE: "shop",
+      HAS_TAIL: Boolean(tail),
+    },
   });
   const workers = [
     { ...worker("shop", script), ...(tail && { [tail]: ["tail"] }), ...options },

@@ -14,8 +14,9 @@ use crate::json::{Loose as _, Object};
 pub(super) struct Call {
     /// `None` for the item's own.
     pub(super) position: Option<Rc<Position>>,
-    /// Whether it began in this item, and when.
+    /// Whether it began in this item.
     pub(super) is_announced: bool,
+    /// The time of its first line in this item.
     pub(super) at: Option<i64>,
     pub(super) notes: Notes,
 }
@@ -54,6 +55,9 @@ impl Calls {
                     None => &mut self.all[self.current],
                 };
                 call.notes.update(&notes);
+                if call.position.is_some() {
+                    call.at = call.at.or(line.time("timestamp").or_absent());
+                }
                 let error = notes.object("error").or_absent().unwrap_or_default();
                 if let Some(message) = error.text("message").or_absent() {
                     self.failed.insert(message.into(), self.current);
@@ -74,13 +78,14 @@ impl Calls {
         &mut self.all[self.current]
     }
 
-    pub(super) fn announced(&self) -> impl DoubleEndedIterator<Item = &Call> {
-        self.all.iter().filter(|call| call.is_announced)
+    pub(super) fn all(&self) -> &[Call] {
+        &self.all
     }
 
     /// The call that began last.
     pub(super) fn last(&self) -> &Call {
-        self.announced().next_back().unwrap_or(&self.all[0])
+        let last = self.all.iter().rfind(|call| call.is_announced);
+        last.unwrap_or(&self.all[0])
     }
 
     /// The call that ended with this exception.

@@ -153,7 +153,7 @@ impl Items {
             };
             span.write(&script, row)?;
             let mut attributes = Attributes::default();
-            attributes.put_text("http.route", call.notes.route.as_deref().map(Into::into));
+            call.notes.add_attributes(&mut attributes);
             attributes.write(|_| false, row);
             write_call(row);
             Ok(())
@@ -270,19 +270,27 @@ impl<'a> Item<'_, 'a> {
         let batch = self
             .is_batch()
             .then(|| self.invocation.span_name(&self.script));
-        for call in calls
-            .announced()
-            .filter(|call| !std::ptr::eq(*call, own.call))
-        {
-            // Without a parent, a concurrent call would be a request, which its own item already is.
-            let is_wanted = |position: &&Position| batch.is_some() || position.parent.is_some();
-            let Some(position) = call.position.as_deref().filter(is_wanted) else {
+        for call in calls.all() {
+            let is_other = !std::ptr::eq(call, own.call);
+            let Some(mut position) = call.position.as_deref().filter(|_| is_other).cloned() else {
                 continue;
             };
-            let name = batch.as_deref().or(call.notes.name.as_deref());
+            let mut notes = call.notes.clone();
+            let batch = batch.as_deref().filter(|_| call.is_announced);
+            // Without a parent, a concurrent call would be a request, which its own item already is.
+            if batch.is_none() && !(call.is_announced && position.parent.is_some()) {
+                if notes.error().is_none() {
+                    continue;
+                }
+                // Its own item does not know of its failure, which becomes a span below it.
+                let span = format!("{:016x}", xxh3_64(position.span.as_bytes()));
+                position.parent = Some(std::mem::replace(&mut position.span, span));
+                notes.duration_ms = None;
+            }
+            let name = batch.or(call.notes.name.as_deref());
             let span = Span {
                 key: own.id.as_str(),
-                position,
+                position: &position,
                 name: name
                     .or(self.script.entrypoint.as_deref())
                     .unwrap_or("invocation"),
@@ -299,7 +307,10 @@ impl<'a> Item<'_, 'a> {
                 links: &[],
             };
             rows.add(EventType::Trace, |row| {
-                span.write(&self.script.with(&call.notes), row)
+                let mut attributes = Attributes::default();
+                notes.add_attributes(&mut attributes);
+                attributes.write(|_| false, row);
+                span.write(&self.script.with(&notes), row)
             })?;
         }
         Ok(())

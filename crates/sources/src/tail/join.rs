@@ -176,7 +176,7 @@ impl<'a> Joined<'a> {
             super::attributes::add(list, &mut attributes);
         }
         let notes = event.notes();
-        attributes.put_text("http.route", notes.route.as_deref().map(Into::into));
+        notes.add_attributes(&mut attributes);
         self.spans.push(Parts {
             record,
             position: Position {

@@ -2,8 +2,10 @@
 
 use std::rc::Rc;
 
+use watershed_grouping::FINGERPRINT_ATTRIBUTE;
 use watershed_schema::Column;
 
+use crate::attributes::Attributes;
 use crate::json::{Loose as _, Object};
 
 /// The columns of [`Notes::user`].
@@ -40,6 +42,13 @@ impl Notes {
         self.duration_ms = notes.float("durationMs").or_absent().or(self.duration_ms);
         let error = notes.raw("error").map(|json| json.get().into());
         self.error = error.or(self.error.take());
+    }
+
+    /// Adds those of the call's span.
+    pub(super) fn add_attributes(&self, to: &mut Attributes<'_>) {
+        to.put_text("http.route", self.route.as_deref().map(Into::into));
+        let error = self.error().unwrap_or_default();
+        to.put_text(FINGERPRINT_ATTRIBUTE, error.text("fingerprint").or_absent());
     }
 
     pub(super) fn error(&self) -> Option<Object<'_>> {
