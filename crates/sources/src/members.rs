@@ -69,6 +69,13 @@ const PARENT: Member = optional(
     "The parent span, without a `traceparent`.",
 );
 
+/// A member of domain events, actions and the records of a browser. It also stays in their JSON.
+pub const SERVICE: Member = optional(
+    "service",
+    Any,
+    "The application, as an object with `name`, `version` and `environment`.",
+);
+
 /// A record of `/v1/events`.
 #[rustfmt::skip]
 pub const DOMAIN_EVENT: [Member; 19] = [

@@ -111,7 +111,9 @@ impl Format {
             Also::Envelope(_) => members::VISIT.as_slice(),
             _ => &[],
         };
-        let own = self.members.iter().chain(shared);
+        let service = (!matches!(self.also, Also::Foreign(_))).then_some(&members::SERVICE);
+        let shared = shared.iter().chain(service);
+        let own = self.members.iter().chain(shared.clone());
         let own = (!self.record.is_empty()).then(|| named(self.record, record(own)));
         let other = match self.also {
             Also::Nothing => None,
@@ -120,7 +122,7 @@ impl Format {
             Also::Envelope(list) => {
                 let is_shared = |one: &&Member| ENVELOPE.contains(&one.name);
                 let own_shared = self.members.iter().filter(is_shared);
-                let mut envelope = record(shared.iter().chain(own_shared).chain([&SENT_AT]));
+                let mut envelope = record(shared.chain(own_shared).chain([&SENT_AT]));
                 envelope["description"] = "Records, and the members that they share.".into();
                 envelope["properties"][list] = json!({ "type": "array", "items": own });
                 envelope["required"] = json!([list]);
