@@ -170,6 +170,8 @@ impl<'c> Rows<'c> {
                 ordinal,
                 time: EventTime::received(context),
                 data: None,
+                version_tag: None,
+                has_stack: false,
                 visit: is_of_visitor(source).then(Visit::default),
                 // The URL of a timed request is that of the resource.
                 page_column: match kind {
@@ -232,6 +234,9 @@ pub(crate) struct Row<'w, 'b> {
     ordinal: u64,
     time: EventTime,
     data: Option<String>,
+    /// The JSON of another name of the release. Source maps need it, so it is stored with a stack trace.
+    pub(crate) version_tag: Option<String>,
+    has_stack: bool,
     visit: Option<Visit>,
     /// The column that has the URL of the visitor's page.
     page_column: Column,
@@ -327,6 +332,7 @@ impl Row<'_, '_> {
 
     fn put_text(&mut self, column: Column, value: &str) {
         watershed_work::spend(value.len());
+        self.has_stack |= column == Column::ErrorStack;
         if !normalize::is_identifier(column) {
             self.out.str(column, value);
         } else if let Some(id) = normalize::identifier(column, value) {
@@ -430,7 +436,7 @@ impl Row<'_, '_> {
         self.data = json;
     }
 
-    fn close(self) {
+    fn close(mut self) {
         if let Some(mut visit) = self.visit {
             let origin = &self.context.origin;
             let country = origin.country(self.named_address, self.is_from_app);
@@ -441,6 +447,9 @@ impl Row<'_, '_> {
                 origin.browser().unwrap_or_default(),
             );
             visit.finish(self.out);
+        }
+        if let Some(tag) = self.version_tag.filter(|_| self.has_stack) {
+            self.data = Some(with_member(self.data.as_deref(), "version_tag", &tag));
         }
         let original = self
             .time

@@ -6,16 +6,20 @@ use watershed_schema::Column;
 
 use super::notes::{Notes, USER};
 use crate::Fault;
-use crate::json::{Loose as _, Object};
+use crate::json::{Loose as _, Object, quoted};
 use crate::rows::Row;
 
 /// OpenTelemetry's name of a service without one. A local runtime does not name its scripts.
 const UNNAMED: &str = "unknown_service";
+/// No source map has a longer release.
+const TAG_BYTES_MAX: usize = 512;
 
 #[derive(Default)]
 pub(super) struct Script<'a> {
     name: Option<Cow<'a, str>>,
     version: Option<Cow<'a, str>>,
+    /// The name that a deployment has given to the version.
+    tag: Option<Cow<'a, str>>,
     /// The class, unless it is the default export.
     pub(super) entrypoint: Option<Cow<'a, str>>,
     object: Option<Cow<'a, str>>,
@@ -40,6 +44,10 @@ impl<'a> Script<'a> {
                 .text("scriptVersion")
                 .or_absent()
                 .or_else(|| version.text("id").or_absent()),
+            tag: version
+                .text("tag")
+                .or_absent()
+                .filter(|tag| (1..=TAG_BYTES_MAX).contains(&tag.len())),
             entrypoint: record
                 .id("entrypoint")
                 .or_absent()
@@ -56,6 +64,7 @@ impl<'a> Script<'a> {
         Script {
             name: name.or(self.name.as_deref()).map(Cow::Borrowed),
             version: version.or(self.version.as_deref()).map(Cow::Borrowed),
+            tag: self.tag.as_deref().map(Cow::Borrowed),
             entrypoint: self.entrypoint.as_deref().map(Cow::Borrowed),
             object: self.object.as_deref().map(Cow::Borrowed),
             is_object: self.is_object,
@@ -82,6 +91,7 @@ impl<'a> Script<'a> {
     pub(super) fn write(&self, row: &mut Row<'_, '_>) {
         row.text(Column::ServiceName, self.name.as_deref());
         row.text(Column::ServiceVersion, self.version.as_deref());
+        row.version_tag = self.tag.as_deref().map(quoted);
         row.text(Column::CloudProvider, Some("cloudflare"));
         row.text(
             Column::DoClass,
