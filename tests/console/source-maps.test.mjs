@@ -51,7 +51,7 @@ test("a missing map is named with its command, and one that comes late makes the
   await visit(page, nodes[1], "errors", { id: all[0].fingerprint });
   assert.match(
     await page.locator(".missing-maps").innerText(),
-    /dist\/app.js.*watershed sourcemaps upload dist --release '1'/s,
+    /dist\/app.js.*watershed sourcemaps upload dist --service 'early' --release '1'/s,
   );
   for (const release of ["1", "2"]) await upload(nodes[0], release);
   await Promise.all(nodes.map((node) => node.json("/v1/native", native("probe", "2"))));
@@ -64,6 +64,16 @@ test("a missing map is named with its command, and one that comes late makes the
     ["src/cart.js:6 sum += item.price.amount;", stacks[1][0], undefined],
   );
   assert.deepEqual(await listed(nodes[1]), ["1 app.js", "2 app.js"]);
+});
+
+test("the page of an error names a map that nearly fits", async () => {
+  await nodes[0].json("/v1/native", { ...native("near", "2", 1), service_version: "<b>v2" });
+  const { all } = await groupsOf(nodes[1], "service:near");
+  await visit(page, nodes[1], "errors", { id: all[0].fingerprint });
+  assert.match(
+    await page.locator(".missing-maps").innerText(),
+    /app.js is not mapped: the map of app.js has the release "2", but the event has "<b>v2"/,
+  );
 });
 
 test("our script, Workers and OpenTelemetry have one group for each bug in both releases", async () => {
@@ -158,7 +168,7 @@ test("a map of 40 MB is stored and applied, and one beyond the limit is refused"
   ];
   const uploadWith = (bytes) => {
     writeFileSync(file, JSON.stringify({ ...map, sourcesContent: map.sourcesContent.with(0, "x".repeat(bytes)) }));
-    return server.cli("sourcemaps", "upload", file);
+    return server.cli("sourcemaps", "upload", file, "--service", "large");
   };
   await assert.rejects(uploadWith(51_000_000), /limit 50331648/);
   await uploadWith(40_000_000);
@@ -183,7 +193,9 @@ test("a backup has the maps, old releases expire, and a map that is damaged late
   for (const file of files(data_dir)) if (readFileSync(file, "utf8").includes("mappings")) writeFileSync(file, "{");
   restored = await startServer({ data_dir });
   await restored.json("/v1/native", native("damaged", "2"));
-  assert.equal((await groupsOf(restored, "service:damaged")).all[0].occurrences[0].error_stack, stacks[2][0]);
+  const [damaged] = (await groupsOf(restored, "service:damaged")).all[0].occurrences;
+  assert.equal(damaged.error_stack, stacks[2][0]);
+  assert.match(damaged.unused_maps[0].reason, /the map of app.js cannot be loaded/);
   await restored.cli("sourcemaps", "delete", "--release", "2");
   assert.deepEqual(await listed(restored), []);
   assert.match(

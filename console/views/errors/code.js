@@ -16,25 +16,35 @@ const objects = (list) => (Array.isArray(list) ? list.filter((item) => item && t
 const text = (value) => (typeof value === "string" ? value : (JSON.stringify(value ?? undefined) ?? "")).slice(0, 500);
 
 /** The stack trace of an occurrence, after the code around its frames. @param {Row} event */
-export function stackWithCode({ error_stack, raw_stack, excerpts, missing_maps, service_version }) {
-  const command = `watershed sourcemaps upload dist${service_version ? ` --release ${shellQuote(service_version)}` : ""}`;
+export function stackWithCode(event) {
+  const { error_stack, raw_stack, excerpts, missing_maps, unused_maps } = event;
   return [
-    missing_maps &&
-      h(
-        "div",
-        "pad stack missing-maps",
-        h("p", {}, `No source map was found for ${missing_maps.join(", ")}. Upload the maps of that build:`),
-        h(
-          "div",
-          "row",
-          h("code", {}, command),
-          copyButton("Copy", () => command),
-        ),
-      ),
+    (missing_maps || unused_maps) && missingMaps(event),
     objects(excerpts).map(excerpt),
     error_stack ? stackTrace(error_stack) : h("p", "pad muted", "This exception has no stack trace."),
     raw_stack && h("details", "raw", h("summary", "pad muted", "As it was sent"), stackTrace(raw_stack)),
   ];
+}
+
+/** The scripts without a map, the uploaded maps that nearly fit, and the command. @param {Row} event */
+function missingMaps({ missing_maps, unused_maps, service_name, service_version }) {
+  const flags = Object.entries({ service: service_name, release: service_version })
+    .filter(([, value]) => value)
+    .map(([name, value]) => ` --${name} ${shellQuote(value)}`);
+  const command = `watershed sourcemaps upload dist${flags.join("")}`;
+  return h(
+    "div",
+    "pad stack missing-maps",
+    missing_maps && h("p", {}, `No source map was found for ${missing_maps.join(", ")}.`),
+    objects(unused_maps).map(({ script, reason }) => h("p", {}, `${text(script)} is not mapped: ${reason}.`)),
+    h("p", {}, "To upload the maps of that build:"),
+    h(
+      "div",
+      "row",
+      h("code", {}, command),
+      copyButton("Copy", () => command),
+    ),
+  );
 }
 
 /** @param {Row} frame @param {number} place */

@@ -54,7 +54,7 @@ impl Upload<'_> {
         let (map, memory) = cache::decode(self.service.memory(), content.clone())
             .await
             .map_err(within)?;
-        self.without_code += usize::from(!map.has_code());
+        self.without_code += usize::from(map.lacks_code());
         if entry.debug_id.is_empty() {
             entry.debug_id = map.debug_id().unwrap_or_default();
         }
@@ -90,13 +90,32 @@ impl Upload<'_> {
         self.service
             .change_index(Failures::of(self.caller), &self.tenant, change)
             .await?;
-        let warning = format!(
-            "{} of the maps have no sourcesContent, so their errors show no code and are grouped less exactly",
-            self.without_code
-        );
         Ok(UploadSourceMapsResponse {
-            warnings: Vec::from_iter((self.without_code > 0).then_some(warning)),
+            warnings: self.warnings(),
         })
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if self.without_code > 0 {
+            warnings.push(format!(
+                "{} of the maps have no sourcesContent, so their errors show no code and are grouped less exactly",
+                self.without_code
+            ));
+        }
+        let is_unused = |entry: &&Entry| entry.is_unscoped() && entry.debug_id.is_empty();
+        if let Some(entry) = self.entries.iter().find(is_unused) {
+            warnings.push(format!(
+                "the map of {} is not applied to any service, because its name has no hash; add --service and --release",
+                entry.script
+            ));
+        } else if self.entries.iter().any(|entry| entry.service.is_empty()) {
+            warnings.push(
+                "without --service, these maps apply to all services with the same release and file names, \
+                 and another application's upload can replace them or let them expire".to_owned(),
+            );
+        }
+        warnings
     }
 }
 

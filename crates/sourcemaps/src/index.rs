@@ -8,7 +8,7 @@ use std::sync::OnceLock;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{InvalidMap, Script};
+use crate::{InvalidMap, paths};
 
 /// The kind of the stored object.
 pub const KIND: &str = "source_maps";
@@ -89,13 +89,18 @@ pub struct Index {
     maps: Vec<Entry>,
     /// The checksums of the last bundles, for which their senders ask.
     bundles: VecDeque<String>,
-    /// The places in `maps` by debug id and by the last part of `script`.
+    /// The places in `maps` for each [`Key`].
     #[serde(skip)]
-    places: OnceLock<BTreeMap<String, Vec<usize>>>,
+    places: OnceLock<[BTreeMap<String, Vec<usize>>; 3]>,
 }
 
-fn last_part(path: &str) -> &str {
-    path.rsplit(['/', '\\']).next().unwrap_or(path)
+/// The values by which maps are looked up.
+#[derive(Clone, Copy)]
+pub(crate) enum Key {
+    /// The decoded name of the script, without its folders.
+    Name,
+    DebugId,
+    Release,
 }
 
 impl Index {
@@ -120,13 +125,14 @@ impl Index {
         self.bundles.iter().any(|known| known == checksum)
     }
 
-    /// Adds maps, in place of those for the same script, release, service and debug id.
+    /// Adds maps, in place of those for the same script, release, service, project and debug id.
     pub fn add(&mut self, entries: &[Entry], bundle: Option<&str>) {
         let key = |entry: &Entry| {
             [
                 &entry.script,
                 &entry.release,
                 &entry.service,
+                &entry.project,
                 &entry.debug_id,
             ]
             .map(String::clone)
@@ -167,53 +173,29 @@ impl Index {
         })
     }
 
-    /// The map with the script's debug id. Otherwise the most specific and newest of its release,
-    /// service and path, unless that has another debug id.
-    #[must_use]
-    pub fn find(&self, script: Script<'_>) -> Option<&Entry> {
+    /// The maps with a value, oldest first. An empty value has none.
+    pub(crate) fn under<'a>(
+        &'a self,
+        key: Key,
+        value: &str,
+    ) -> impl DoubleEndedIterator<Item = &'a Entry> + use<'a> {
         let places = self.places.get_or_init(|| {
-            let mut places = BTreeMap::<_, Vec<_>>::new();
+            let mut places = <[BTreeMap<_, Vec<_>>; 3]>::default();
             for (at, entry) in self.maps.iter().enumerate() {
-                for key in [last_part(&entry.script), &entry.debug_id]
-                    .into_iter()
-                    .filter(|key| !key.is_empty())
-                {
-                    places.entry(key.to_owned()).or_default().push(at);
+                let name = paths::name(&entry.script);
+                let values: [&str; 3] = [&name, &entry.debug_id, &entry.release];
+                for (places, value) in places.iter_mut().zip(values) {
+                    if !value.is_empty() {
+                        places.entry(value.to_owned()).or_default().push(at);
+                    }
                 }
             }
             places
         });
-        let under = |key: &str| {
-            let places = places.get(key).map_or(&[][..], Vec::as_slice);
-            watershed_work::spend(watershed_work::ITEM_STEPS * places.len());
-            places.iter().map(|at| &self.maps[*at])
-        };
-        let id = script.debug_id.map(str::to_ascii_lowercase);
-        let by_id = id
-            .as_ref()
-            .and_then(|id| under(id).rfind(|entry| entry.debug_id == *id));
-        let path = script.path.split(['?', '#']).next().unwrap_or_default();
-        let ends_with = |long: &str, short: &str| {
-            long.strip_suffix(short)
-                .is_some_and(|start| start.is_empty() || start.ends_with(['/', '\\']))
-        };
-        let fits = |entry: &&Entry| {
-            (id.is_none() || entry.debug_id.is_empty())
-                && [
-                    (&entry.release, script.release),
-                    (&entry.service, script.service),
-                ]
-                .iter()
-                .all(|(own, wanted)| own.is_empty() || own == wanted)
-                && (ends_with(path, &entry.script) || ends_with(&entry.script, path))
-        };
-        let rank = |entry: &&Entry| {
-            (
-                !entry.release.is_empty(),
-                !entry.service.is_empty(),
-                entry.script.len().min(path.len()),
-            )
-        };
-        by_id.or_else(|| under(last_part(path)).filter(fits).max_by_key(rank))
+        let places = places[key as usize]
+            .get(value)
+            .map_or(&[][..], Vec::as_slice);
+        watershed_work::spend(watershed_work::ITEM_STEPS * places.len());
+        places.iter().map(|at| &self.maps[*at])
     }
 }

@@ -7,6 +7,8 @@ mod bundle;
 mod functions;
 mod index;
 mod map;
+mod matching;
+mod paths;
 mod rows;
 mod stack;
 #[cfg(test)]
@@ -15,5 +17,6 @@ mod tests;
 pub use bundle::Bundle;
 pub use index::{Entry, FOLDER, Index, KIND, MAPS_MAX, NAME, Pointer};
 pub use map::{InvalidMap, MAP_BYTES_MAX, Map};
+pub use paths::{decoded, without_query};
 pub use rows::{Failure, RAW_STACK, failures, with_stacks};
 pub use stack::{Excerpt, Resolved, Script, resolve};

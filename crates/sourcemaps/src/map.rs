@@ -164,10 +164,14 @@ impl Map {
         self.decoded.debug_id().map(|id| id.to_string())
     }
 
-    /// Whether it has the text of a source.
+    /// Whether it has sources, but the text of none.
     #[must_use]
-    pub fn has_code(&self) -> bool {
-        !self.sources.is_empty()
+    pub fn lacks_code(&self) -> bool {
+        let mut has_sources = false;
+        each_map(&self.decoded, &mut |map| {
+            has_sources |= map.get_source_count() > 0;
+        });
+        has_sources && self.sources.is_empty()
     }
 
     /// The origin of a position in the script. Both count from 0.

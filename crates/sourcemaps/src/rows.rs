@@ -17,29 +17,42 @@ const SCRIPTS_MAX: usize = 32;
 /// An event with a stack trace of JavaScript.
 pub struct Failure<'a> {
     pub stack: &'a str,
-    pub release: &'a str,
-    pub service: &'a str,
-    /// By the path of a script.
-    pub debug_ids: BTreeMap<String, String>,
+    release: &'a str,
+    service: &'a str,
+    data: Data,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Data {
+    /// By the path of a script.
     debug_ids: BTreeMap<String, String>,
+    version_tag: String,
 }
 
-impl Failure<'_> {
+impl<'a> Failure<'a> {
+    /// From an event's columns; `data` is JSON.
+    #[must_use]
+    pub fn new(stack: &'a str, release: &'a str, service: &'a str, data: &str) -> Self {
+        Self {
+            stack,
+            release,
+            service,
+            data: serde_json::from_str(data).unwrap_or_default(),
+        }
+    }
+
     /// The scripts of its frames, by their paths.
     #[must_use]
     pub fn scripts(&self) -> BTreeMap<&str, Script<'_>> {
         let (mut scripts, release, service) = (BTreeMap::new(), self.release, self.service);
         for Frame { path, .. } in self.stack.lines().filter_map(Frame::of) {
             if scripts.len() < SCRIPTS_MAX {
-                let debug_id = || self.debug_ids.get(path).map(String::as_str);
+                let debug_id = || self.data.debug_ids.get(path).map(String::as_str);
                 scripts.entry(path).or_insert_with(|| Script {
                     path,
                     debug_id: debug_id(),
+                    tag: &self.data.version_tag,
                     release,
                     service,
                 });
@@ -65,18 +78,9 @@ pub fn failures(batch: &EventBatch) -> impl Iterator<Item = (usize, Failure<'_>)
         watershed_work::spend(row.bytes());
         let text = |column| row.get(column).ok()??.as_str();
         let stack = text(Column::ErrorStack)?;
-        let Data { debug_ids } = serde_json::from_str(&data_of(row)).unwrap_or_default();
         let [release, service] = [Column::ServiceVersion, Column::ServiceName]
             .map(|column| text(column).unwrap_or_default());
-        Some((
-            at,
-            Failure {
-                stack,
-                release,
-                service,
-                debug_ids,
-            },
-        ))
+        Some((at, Failure::new(stack, release, service, &data_of(row))))
     })
 }
 

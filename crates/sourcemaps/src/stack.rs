@@ -9,6 +9,7 @@ use watershed_grouping::{CODE_PREFIX, frame_mark, is_library_path, without_mark}
 
 use crate::Map;
 use crate::map::Place;
+use crate::paths::decoded;
 
 /// Further frames stay as they are.
 const FRAMES_MAX: usize = 200;
@@ -26,6 +27,8 @@ pub struct Script<'a> {
     pub path: &'a str,
     pub debug_id: Option<&'a str>,
     pub release: &'a str,
+    /// The tag of a Worker's version, which is another name of its release.
+    pub tag: &'a str,
     pub service: &'a str,
 }
 
@@ -49,6 +52,16 @@ pub struct Resolved {
     pub excerpts: Vec<Excerpt>,
     /// The minified scripts that have no map.
     pub missing: BTreeSet<String>,
+    /// The scripts of which a frame was rewritten.
+    mapped: BTreeSet<String>,
+}
+
+impl Resolved {
+    /// Whether a script is the application's, and all its frames stay as they were sent.
+    #[must_use]
+    pub fn is_unmapped(&self, path: &str) -> bool {
+        !self.mapped.contains(path) && !is_library_path(path)
+    }
 }
 
 /// `at name (place)` and `at place` of V8, `name@place` of Firefox and Safari.
@@ -100,10 +113,12 @@ pub fn resolve<'m>(
     let mut places = BTreeMap::new();
     for (at, frame) in frames.take(FRAMES_MAX) {
         match *maps.entry(frame.path).or_insert_with(|| map_of(frame.path)) {
-            Some(map) => places.extend(
-                map.place(frame.line - 1, frame.column - 1)
-                    .map(|place| (at, (place, frame.function))),
-            ),
+            Some(map) => {
+                if let Some(place) = map.place(frame.line - 1, frame.column - 1) {
+                    places.insert(at, (place, frame.function));
+                    resolved.mapped.insert(frame.path.to_owned());
+                }
+            }
             None if frame.column >= MINIFIED_COLUMN_MIN && !is_library_path(frame.path) => {
                 resolved.missing.insert(cut(frame.path).to_owned());
             }
@@ -113,10 +128,13 @@ pub fn resolve<'m>(
     if places.is_empty() {
         return resolved;
     }
-    let (mut text, mut has_code) = (String::with_capacity(stack.len()), false);
+    let mut text = String::with_capacity(stack.len());
     for (at, line) in stack.lines().enumerate() {
         let Some((place, minified)) = places.get(&at) else {
-            text.extend([line, "\n"]);
+            // The code that a sender has put below a mapped frame is the bundle's.
+            if !(line.starts_with(CODE_PREFIX) && places.contains_key(&at.wrapping_sub(1))) {
+                text.extend([line, "\n"]);
+            }
             continue;
         };
         // Without the code, the name at the caller's position is the best there is.
@@ -126,13 +144,16 @@ pub fn resolve<'m>(
             .map_or(called.unwrap_or(minified), |(code, lines)| {
                 lines.function(code, place.line)
             });
-        let (function, file) = (cut(function), file_of(place.source));
-        let is_own = !place.is_ignored && !is_library_path(file);
+        let file = decoded(file_of(place.source));
+        let (function, file) = (cut(function), cut(&file));
+        // With webpack, Next.js lists its own sources as if they were beside the project.
+        let is_of_next = place.source.starts_with("webpack://_N_E/../") && file.starts_with("src/");
+        let is_own = !place.is_ignored && !is_of_next && !is_library_path(file);
         write_frame(&mut text, function, file, place, is_own);
         let code = place
             .code
             .and_then(|(code, lines)| lines.line(code, place.line));
-        if let Some(code) = code.filter(|_| is_own && !std::mem::replace(&mut has_code, true)) {
+        if let Some(code) = code.filter(|_| is_own) {
             text.extend([CODE_PREFIX, cut(code.trim_start()), "\n"]);
         }
         if has_excerpts && is_own && resolved.excerpts.len() < EXCERPTS_MAX {
@@ -187,7 +208,14 @@ fn file_of(source: &str) -> &str {
     let mut file = source.split_once("://").map_or(source, |(_, rest)| {
         rest.split_once('/').map_or(rest, |(_, path)| path)
     });
-    while let Some(rest) = file.strip_prefix("../").or(file.strip_prefix("./")) {
+    // Wrangler puts that folder first, as the root of all sources.
+    if let Some((root, rest)) = file.split_once("/../")
+        && !is_library_path(root)
+    {
+        file = rest;
+    }
+    let steps = ["../", "./", "[project]/"];
+    while let Some(rest) = steps.iter().find_map(|step| file.strip_prefix(step)) {
         file = rest;
     }
     cut(file.split('?').next().unwrap_or(file))

@@ -151,14 +151,16 @@ fn map_is_chosen_by_debug_id_or_by_release_service_and_path() {
     for (path, debug_id, release, service, file) in [
         (url, None, "1", "web", Some("one")),
         (url, None, "2", "web", Some("two")),
-        (url, None, "3", "web", Some("any")),
+        (url, None, "3", "", Some("any")),
+        (url, None, "3", "web", None),
         ("renamed.js", Some("AA"), "", "", Some("one")),
-        (url, Some("bb"), "1", "web", Some("any")),
+        (url, Some("bb"), "1", "", Some("any")),
         ("app.js", None, "1", "edge", Some("worker")),
         ("https://a.test/myapp.js", None, "1", "", None),
     ] {
         let found = index.find(Script {
             path,
+            tag: "",
             debug_id,
             release,
             service,
@@ -191,6 +193,164 @@ fn latest_release_of_each_application_outlives_retention() {
     assert_eq!(index.expire(1), 2);
     let left = Vec::from_iter(index.maps().iter().map(|entry| &entry.release));
     assert_eq!(left, ["admin@1.0", "shop@2.0", "2b", "3c"]);
+}
+
+#[test]
+fn projects_with_the_same_script_keep_their_own_maps() {
+    let mut index = Index::default();
+    for (project, release) in [("admin", "1"), ("shop", "1"), ("shop", "2")] {
+        let [script, file, project, release] =
+            ["app.js", project, project, release].map(str::to_owned);
+        index.add(
+            &[Entry {
+                script,
+                file,
+                project,
+                release,
+                ..Entry::default()
+            }],
+            None,
+        );
+    }
+    for (service, file) in [("admin", Some("admin")), ("web", None)] {
+        let found = index.find(Script {
+            path: "app.js",
+            debug_id: None,
+            release: "1",
+            tag: "",
+            service,
+        });
+        assert_eq!(found.map(|entry| &*entry.file), file);
+    }
+    assert_eq!(index.expire(1), 1);
+    assert_eq!(index.maps()[0].project, "admin");
+}
+
+#[test]
+fn hashes_of_bundlers_differ_from_words() {
+    let hashed =
+        "index-Bq_x-abc.js index-Dabcdefg.js BxKdaQzt.js app-QWERTYUI.js main.0a1b2c3d.chunk.js
+        page-452d8ca6cbc667b5.js 1xntalyeouqxb.js turbopack-3rhbaw-qaijzz.js bundle.a1b2c.js";
+    let plain =
+        "index.js _worker.js service-handlers.js OrderService.js Checkout.js oauth2-worker.js
+        430.js app.min.js facade.js größe-é.js";
+    for (names, has_hash) in [(hashed, true), (plain, false)] {
+        for name in names.split_whitespace() {
+            assert_eq!(paths::has_hash(name), has_hash, "{name}");
+        }
+    }
+}
+
+#[test]
+fn script_gets_its_map_or_the_nearest_miss() {
+    let mut index = Index::default();
+    for (script, release, service) in [
+        ("items/[id]/größe.js", "1", "web"),
+        ("client/assets/index-Bq3xYabc.js", "", ""),
+        ("client/main.js", "1", "web"),
+        ("a/worker.js", "1", ""),
+        ("b/worker.js", "1", ""),
+        ("own/edge.js", "", "web"),
+        ("edge.js", "1", ""),
+        ("tagged.js", "v1", ""),
+        ("index.js", "", ""),
+        ("old.js", "0", "web"),
+        ("old.js", "1", "admin"),
+        ("admin.js", "1", "admin"),
+        ("server.js", "7", "admin"),
+    ] {
+        let [file, script, release, service] =
+            [script, script, release, service].map(str::to_owned);
+        index.add(
+            &[Entry {
+                file,
+                script,
+                release,
+                service,
+                ..Entry::default()
+            }],
+            None,
+        );
+    }
+    let script = |path| Script {
+        path,
+        debug_id: None,
+        release: "1",
+        tag: "v1",
+        service: "web",
+    };
+    for (path, file) in [
+        (
+            "https://a.test/items/%5Bid%5d/gr%C3%B6%C3%9Fe.js?a=/b",
+            "items/[id]/größe.js",
+        ),
+        (
+            "https://a.test/assets/index-Bq3xYabc.js",
+            "client/assets/index-Bq3xYabc.js",
+        ),
+        (r"C:\shop\client\main.js", "client/main.js"),
+        ("/srv/a/worker.js", "a/worker.js"),
+        ("edge.js", "own/edge.js"),
+        ("tagged.js", "tagged.js"),
+    ] {
+        assert_eq!(
+            index.find(script(path)).map(|entry| &*entry.file),
+            Some(file)
+        );
+    }
+    for (path, reason) in [
+        (
+            "https://a.test/main.js",
+            "client/main.js is in another folder",
+        ),
+        ("worker.js", "a/worker.js and b/worker.js both fit"),
+        ("index.js", "may be another service's"),
+        ("old.js", r#"release "0", but the event has "v1""#),
+        ("admin.js", r#"service "admin", but the event has "web""#),
+        ("server.js", r#""web"; it has the release "7""#),
+        ("%ff%.js", "only maps of other scripts"),
+    ] {
+        assert_eq!(index.find(script(path)), None);
+        let found = index.near_miss(script(path), true).unwrap();
+        assert!(found.contains(reason), "{found}");
+    }
+    for readable in ["server.js", "other.js", ""] {
+        assert_eq!(index.near_miss(script(readable), false), None);
+    }
+}
+
+#[test]
+fn each_frame_of_the_application_has_its_original_code() {
+    let frames = "    at a (app.js:1:605)\n      | minified()\n".repeat(9);
+    let stack = |frames: &str| format!("Error: outer\n{frames}  [cause]: Error: inner\n{frames}}}");
+    let original = "    at Ticket (src/ticket.js:2:3)\n      | alert(ticket.report.rows);\n";
+    assert_eq!(
+        mapped(&stack(&frames), 0).stack.unwrap(),
+        stack(&original.repeat(9))
+    );
+}
+
+#[test]
+fn sources_have_the_paths_of_the_project() {
+    for (source, frame) in [
+        (
+            "turbopack:///[project]/app/[id]/page.js",
+            "app/[id]/page.js:1:1",
+        ),
+        ("dist/../src/a.ts", "src/a.ts:1:1"),
+        ("node_modules/b/../a.ts", "node_modules/b/../a.ts:1:1"),
+        ("../../app/%5Bid%5D/page.js", "app/[id]/page.js:1:1"),
+        ("webpack://_N_E/./src/client/a.ts", "src/client/a.ts:1:1"),
+        (
+            "webpack://_N_E/../../src/client/a.ts",
+            "src/client/a.ts:1:1 [library]",
+        ),
+    ] {
+        let map = json!({ "version": 3, "sources": [source], "names": [], "mappings": "AAAA" });
+        let map = Map::decode(map.to_string().as_bytes()).unwrap();
+        let stack = resolve("at app.js:1:1", false, |_| Some(&map)).stack;
+        assert_eq!(stack.unwrap(), format!("    at {frame}"));
+    }
 }
 
 #[test]
@@ -292,7 +452,7 @@ proptest! {
             let stack = format!("Error: first\n{}\nlast", frames.join("\n"));
             let text = resolve(&stack, true, |_| Some(&map)).stack.unwrap_or(stack.clone());
             prop_assert!(text.starts_with("Error: first\n") && text.ends_with("\nlast"));
-            prop_assert!(text.lines().count() - stack.lines().count() <= 1);
+            prop_assert!(text.lines().count() - stack.lines().count() <= frames.len());
         }
     }
 }

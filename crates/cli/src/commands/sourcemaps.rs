@@ -1,19 +1,21 @@
 //! `watershed sourcemaps`: the maps that make minified stack traces readable.
 
-use std::path::{Path, PathBuf};
+mod files;
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 use watershed_client::{DeleteSourceMapsRequest, SourceMapFile, UploadSourceMapsRequest};
 use watershed_documents::rfc3339;
-use watershed_sourcemaps::MAP_BYTES_MAX;
 
 use crate::out::{self, Failure};
 use crate::render::{self, Layout};
 use crate::{Target, text};
 
 pub(crate) const EXAMPLES: &str = "Examples:
-  watershed sourcemaps upload dist --release 1.4.0
+  watershed sourcemaps upload dist --service shop --release 1.4.0
   watershed sourcemaps list
   watershed sourcemaps delete --release 1.4.0";
 
@@ -30,13 +32,13 @@ pub(crate) struct Flags {
 enum Action {
     /// Upload the maps of a build, before you deploy it.
     Upload {
-        /// Folders that are searched for `*.map`, or single maps.
+        /// Folders with scripts and their maps, or single maps.
         #[arg(required = true)]
         paths: Vec<PathBuf>,
-        /// The release that the events name. Without it, scripts need a hash in their names, or debug ids.
+        /// The release that the events name, or the tag of a Worker's version. Without it, scripts need a hash in their names, or debug ids.
         #[arg(long, default_value = "", hide_default_value = true)]
         release: String,
-        /// Only for this service, if others have the same releases and file names.
+        /// The service that the events name. Without it, all services share the maps and their retention.
         #[arg(long, default_value = "", hide_default_value = true)]
         service: String,
         #[command(flatten)]
@@ -133,27 +135,21 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     }
 }
 
-/// A map on disk.
-struct Found {
-    path: PathBuf,
-    script: String,
-    bytes: u64,
-}
-
 async fn upload(
     paths: &[PathBuf],
     empty: UploadSourceMapsRequest,
     target: &Target,
 ) -> Result<(), Failure> {
-    let mut found = Vec::new();
-    for path in paths {
-        let root = if path.is_dir() {
-            path
-        } else {
-            path.parent().unwrap_or(path)
-        };
-        find(root, path, &mut found).map_err(Failure::Usage)?;
-    }
+    let mut printed = BTreeSet::new();
+    let mut warn = |warnings: Vec<String>| {
+        for warning in warnings {
+            if printed.insert(warning.clone()) {
+                out::print_note(&format!("warning: {}", text::plain(&warning)));
+            }
+        }
+    };
+    let (found, warnings) = files::find(paths).map_err(Failure::Usage)?;
+    warn(warnings);
     if found.is_empty() {
         return Err(Failure::usage(
             "found no file such as app.js.map; make the bundler write source maps as files of their own",
@@ -175,43 +171,8 @@ async fn upload(
                 map: map.into(),
             });
         }
-        maps.upload(request)
-            .await?
-            .iter()
-            .for_each(|warning| out::print_note(&text::plain(warning)));
+        warn(maps.upload(request).await?);
     }
     out::print_note(&format!("uploaded {} source maps", found.len()));
-    Ok(())
-}
-
-fn find(root: &Path, path: &Path, found: &mut Vec<Found>) -> anyhow::Result<()> {
-    let shown = || path.display().to_string();
-    let metadata = std::fs::metadata(path).with_context(shown)?;
-    if metadata.is_dir() {
-        for entry in std::fs::read_dir(path).with_context(shown)? {
-            let entry = entry.with_context(shown)?;
-            if entry.file_name() != "node_modules" && !entry.file_type()?.is_symlink() {
-                find(root, &entry.path(), found)?;
-            }
-        }
-        return Ok(());
-    }
-    let name = path.strip_prefix(root).unwrap_or(path).to_string_lossy();
-    if let Some(script) = name
-        .strip_suffix(".map")
-        .filter(|script| !script.ends_with(".css") && !script.ends_with(".d.ts"))
-    {
-        let bytes = metadata.len();
-        anyhow::ensure!(
-            bytes <= MAP_BYTES_MAX as u64,
-            "{}: has {bytes} bytes, limit {MAP_BYTES_MAX}",
-            shown()
-        );
-        found.push(Found {
-            path: path.to_owned(),
-            script: script.to_owned(),
-            bytes,
-        });
-    }
     Ok(())
 }

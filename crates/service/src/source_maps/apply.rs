@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::time::timeout_at;
 use watershed_schema::{EventBatch, TenantId};
 use watershed_sourcemaps::{
-    Failure, Index, KIND, Map, NAME, RAW_STACK, Resolved, failures, resolve, with_stacks,
+    Failure, Index, KIND, Map, NAME, RAW_STACK, Resolved, Script, failures, resolve, with_stacks,
 };
 
 use super::cache::{Cache, Content, Loaded};
@@ -27,6 +27,8 @@ const LOADED_MAX: usize = 32;
 #[derive(Clone)]
 pub(crate) struct Maps {
     cache: Cache,
+    tenant: TenantId,
+    /// Empty if the tenant has no maps.
     index_file: String,
     /// The files that the request has waited for. It keeps them, whatever the cache drops.
     held: BTreeMap<String, Option<Arc<Loaded>>>,
@@ -61,16 +63,19 @@ impl Loaded {
 impl Maps {
     /// Waits briefly for these files. Afterwards they are not wanted again.
     pub(crate) async fn load(&mut self, wanted: Wanted) {
-        let started = Vec::from_iter(
-            wanted
-                .0
-                .into_iter()
-                .map(|file| (self.cache.load(&file, file == self.index_file), file)),
-        );
+        let started = Vec::from_iter(wanted.0.into_iter().map(|file| {
+            let index_of = (file == self.index_file).then_some(&self.tenant);
+            (self.cache.load(&file, index_of), file)
+        }));
         for ((since, loading), file) in started {
             let loaded = timeout_at((since + WAIT).into(), loading).await;
             self.held.insert(file, loaded.ok().flatten());
         }
+    }
+
+    /// Loads the index before an event needs it, when the bucket may be failing.
+    pub(super) async fn load_index(&mut self) {
+        self.load(Wanted([self.index_file.clone()].into())).await;
     }
 
     fn get(&self, file: &str, wanted: &mut Wanted) -> Option<Arc<Loaded>> {
@@ -85,19 +90,49 @@ impl Maps {
         known.flatten()
     }
 
-    fn resolve(&self, failure: &Failure<'_>, has_excerpts: bool, wanted: &mut Wanted) -> Resolved {
-        let mut maps = BTreeMap::new();
-        for (path, script) in failure.scripts() {
-            let index = (!self.index_file.is_empty())
-                .then(|| self.get(&self.index_file, wanted))
-                .flatten();
-            let entry = index.as_ref().and_then(|index| index.index()?.find(script));
-            maps.extend(
-                entry
-                    .and_then(|entry| self.get(&entry.file, wanted))
-                    .map(|map| (path, map)),
-            );
+    /// The file of a script's map. While the current index cannot be loaded, an earlier one serves
+    /// for the maps that the upload of another build does not replace.
+    fn file_of(&self, script: Script<'_>, wanted: &mut Wanted) -> Option<String> {
+        if self.index_file.is_empty() {
+            return None;
         }
+        if let Some(current) = self.get(&self.index_file, wanted) {
+            return Some(current.index()?.find(script)?.file.clone());
+        }
+        if wanted.0.contains(&self.index_file) {
+            return None;
+        }
+        let earlier = self.cache.last_index(&self.tenant)?;
+        let entry = earlier.index()?.find(script)?;
+        let is_by_id = script.debug_id.is_some() && !entry.debug_id.is_empty();
+        (is_by_id || entry.is_of_one_build()).then(|| entry.file.clone())
+    }
+
+    /// The reason why no uploaded map has rewritten the frames of a script.
+    fn reason(&self, script: Script<'_>, is_minified: bool, wanted: &mut Wanted) -> Option<String> {
+        const UNREADABLE: &str = "cannot be loaded now; the node's log has any failure";
+        if self.index_file.is_empty() {
+            return None;
+        }
+        let Some(loaded) = self.get(&self.index_file, wanted) else {
+            return is_minified.then(|| format!("the list of maps {UNREADABLE}"));
+        };
+        let Some(entry) = loaded.index()?.find(script) else {
+            return loaded.index()?.near_miss(script, is_minified);
+        };
+        let reason = match self.get(&entry.file, wanted) {
+            Some(_) => "has none of these positions, so it may be of another build",
+            None => UNREADABLE,
+        };
+        Some(format!("the map of {} {reason}", entry.script))
+    }
+
+    fn resolve(&self, failure: &Failure<'_>, has_excerpts: bool, wanted: &mut Wanted) -> Resolved {
+        let maps = failure.scripts().into_iter().filter_map(|(path, script)| {
+            let file = self.file_of(script, wanted)?;
+            Some((path, self.get(&file, wanted)?))
+        });
+        let maps = BTreeMap::from_iter(maps);
         // A frame may read much of its map, and an interruption must not look like a panic.
         watershed_work::spend(maps.values().map(|map| map.bytes()).sum());
         let resolved = || resolve(failure.stack, has_excerpts, |path| maps.get(path)?.map());
@@ -125,18 +160,28 @@ impl Maps {
             .as_str()
             .unwrap_or(text("error_stack"))
             .to_owned();
-        let failure = Failure {
-            stack: &raw,
-            release: text("service_version"),
-            service: text("service_name"),
-            debug_ids: serde_json::from_value(data["debug_ids"].clone()).unwrap_or_default(),
-        };
+        let failure = Failure::new(
+            &raw,
+            text("service_version"),
+            text("service_name"),
+            text("data"),
+        );
+        let resolved = self.resolve(&failure, true, wanted);
+        let scripts = failure.scripts().into_values();
+        let unmapped = scripts.filter(|script| resolved.is_unmapped(script.path));
+        let unused = Vec::from_iter(unmapped.filter_map(|script| {
+            let reason = self.reason(script, resolved.missing.contains(script.path), wanted)?;
+            Some(json!({ "script": script.path, "reason": reason }))
+        }));
         let Resolved {
             stack,
             excerpts,
             missing,
-        } = self.resolve(&failure, true, wanted);
+            ..
+        } = resolved;
         let is_readable = stack.is_some() || data[RAW_STACK].is_string();
+        // A stack trace that was stored readable does not miss the maps that have expired since.
+        let needs_maps = stack.is_some() || !is_readable;
         let excerpts = if excerpts.is_empty() {
             data["excerpts"].clone()
         } else {
@@ -146,7 +191,11 @@ impl Maps {
             ("excerpts", Some(excerpts)),
             (
                 "missing_maps",
-                (!missing.is_empty() && (stack.is_some() || !is_readable)).then(|| json!(missing)),
+                (!missing.is_empty() && needs_maps).then(|| json!(missing)),
+            ),
+            (
+                "unused_maps",
+                (!unused.is_empty() && needs_maps).then(|| unused.into()),
             ),
             ("error_stack", stack.map(Value::from)),
             (RAW_STACK, is_readable.then(|| raw.into())),
@@ -170,12 +219,13 @@ impl Service {
         let view = self.parts.node.cluster();
         view.objects
             .get(tenant, KIND, NAME)
-            .map(|object| self.maps_in(index_file(object)))
+            .map(|object| self.maps_in(tenant, index_file(object)))
     }
 
-    fn maps_in(&self, index_file: String) -> Maps {
+    fn maps_in(&self, tenant: &TenantId, index_file: String) -> Maps {
         Maps {
             cache: self.map_cache.clone(),
+            tenant: tenant.clone(),
             index_file,
             held: BTreeMap::new(),
         }
@@ -185,7 +235,7 @@ impl Service {
     pub(crate) async fn describe_occurrences(&self, tenant: &TenantId, events: &mut Vec<Value>) {
         let mut maps = self
             .maps_of(tenant)
-            .unwrap_or_else(|| self.maps_in(String::new()));
+            .unwrap_or_else(|| self.maps_in(tenant, String::new()));
         loop {
             let (mut described, mut wanted) = (events.clone(), Wanted::default());
             described

@@ -15,6 +15,7 @@ use tokio::sync::Semaphore;
 use watershed_access::Refusal;
 use watershed_lake::Lake;
 use watershed_memory::{MemoryBudget, Purpose, Reservation};
+use watershed_schema::TenantId;
 use watershed_sourcemaps::{Index, Map};
 
 use super::store;
@@ -71,6 +72,8 @@ struct Inner {
     lake: Option<Arc<Lake>>,
     memory: MemoryBudget,
     slots: Mutex<BTreeMap<String, Slot>>,
+    /// The file of the index that was loaded last, by tenant.
+    indexes: Mutex<BTreeMap<String, String>>,
     turns: Semaphore,
 }
 
@@ -105,6 +108,7 @@ impl Cache {
             lake,
             memory,
             slots: Mutex::default(),
+            indexes: Mutex::default(),
             turns: Semaphore::new(LOADS_MAX),
         }))
     }
@@ -120,8 +124,14 @@ impl Cache {
             .cloned()
     }
 
-    /// Starts loading an index or a map, unless that has been done. Returns when it began, too.
-    pub(super) fn load(&self, file: &str, is_index: bool) -> (Instant, Loading) {
+    /// The index of a tenant that was loaded last.
+    pub(super) fn last_index(&self, tenant: &TenantId) -> Option<Arc<Loaded>> {
+        let file = self.0.indexes.lock().get(tenant.as_str())?.clone();
+        self.peek(&file)?
+    }
+
+    /// Starts loading a tenant's index or a map, unless that has been done. Returns when it began, too.
+    pub(super) fn load(&self, file: &str, index_of: Option<&TenantId>) -> (Instant, Loading) {
         let mut slots = self.0.slots.lock();
         slots.retain(|_, slot| match slot.loading.peek() {
             Some(None) => slot.started.elapsed() < FAILURE_AGE,
@@ -129,8 +139,12 @@ impl Cache {
         });
         let slot = slots.entry(file.to_owned()).or_insert_with(|| {
             let (cache, file) = (self.clone(), file.to_owned());
+            let tenant = index_of.map(|tenant| tenant.as_str().to_owned());
             let loading = async move {
-                let read = Box::pin(cache.read(&file, is_index)).await;
+                let read = Box::pin(cache.read(&file, tenant.is_some())).await;
+                if let Some(tenant) = tenant.filter(|_| read.is_ok()) {
+                    cache.0.indexes.lock().insert(tenant, file.clone());
+                }
                 read.inspect_err(
                     |error| tracing::warn!(file, %error, "cannot load a source map or its index"),
                 )
@@ -198,6 +212,10 @@ impl Cache {
     pub(super) fn evict(&self) {
         let mut slots = self.0.slots.lock();
         slots.retain(|_, slot| slot.used.elapsed() < IDLE_MAX);
+        self.0
+            .indexes
+            .lock()
+            .retain(|_, file| slots.contains_key(file));
         let mut by_use = Vec::from_iter(
             slots
                 .iter()

@@ -114,6 +114,9 @@ impl Service {
                 Ok(_) => {
                     // The next event has the maps, whichever node receives it.
                     self.parts.node.objects().await_all_nodes().await;
+                    if let Some(mut maps) = self.maps_of(tenant) {
+                        Box::pin(maps.load_index()).await;
+                    }
                     return Ok(());
                 }
                 Err(error) => return Err(refusal(error)),

@@ -55,10 +55,17 @@ impl Tool for Errors {
         report.summary(Line::of(&without(group, &["trend", "bucket_ms", "search"])));
         // The stack traces of a group are alike.
         for (index, mut event) in occurrences.into_iter().take(OCCURRENCES).enumerate() {
-            let [excerpts, missing] = ["excerpts", "missing_maps"].map(|name| event[name].take());
+            let [excerpts, missing, unused] =
+                ["excerpts", "missing_maps", "unused_maps"].map(|name| event[name].take());
             let event = without(
                 event,
-                &["excerpts", "missing_maps", "raw_stack", "breadcrumbs"],
+                &[
+                    "excerpts",
+                    "missing_maps",
+                    "unused_maps",
+                    "raw_stack",
+                    "breadcrumbs",
+                ],
             );
             if index > 0 {
                 report.summary(Line::of(&without(event, &["error_stack"])));
@@ -68,9 +75,12 @@ impl Tool for Errors {
             for excerpt in elements(excerpts) {
                 report.summary(Line::of(&excerpt));
             }
+            for map in elements(unused) {
+                report.summary(Line::of(&map));
+            }
             if !missing.is_null() {
                 report.summary(Line::of(&serde_json::json!({ "missing_maps": missing })));
-                report.note("The scripts in missing_maps have no source map. A person uploads them with: watershed sourcemaps upload FOLDER --release RELEASE");
+                report.note("The scripts in missing_maps have no source map. A person uploads them with: watershed sourcemaps upload FOLDER --service SERVICE --release RELEASE");
             }
         }
         report.note(format!(
