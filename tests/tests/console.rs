@@ -95,6 +95,11 @@ mod long {
     }
 
     #[test]
+    fn bundlers() {
+        crate::scripts::run_with_wrangler("bundlers", true);
+    }
+
+    #[test]
     fn chart() {
         run("chart");
     }

@@ -58,8 +58,10 @@ pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
             &root.join("tests/foreign/requirements-clickhouse.txt"),
             &folder.join("clickhouse"),
         )?;
-        let azurite = root.join("tests/foreign/azurite/package.json");
-        node(&azurite, &folder.join("azurite"))?;
+        for name in ["azurite", "bundlers"] {
+            let pins = root.join("tests/foreign").join(name).join("package.json");
+            node(&pins, &folder.join(name))?;
+        }
         for (name, example) in [("shop", "examples/shop"), ("desk", "examples/shop/desk")] {
             let (example, python) = (root.join(example), folder.join(format!("{name}-python")));
             environment(&example.join("requirements.txt"), &python)?;

@@ -129,7 +129,8 @@ pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
     let gate = [
         (
             unpacked::NODE_22,
-            "test(=console::workers) | test(=scripts::workers_outage) | test(=console::long::desk_sentry)",
+            "test(=console::workers) | test(=scripts::workers_outage) | test(=console::long::desk_sentry)
+            | test(=console::long::bundlers)",
         ),
         (unpacked::PROMETHEUS, NEED_PROMETHEUS),
         (unpacked::ALERTMANAGER, NEED_ALERTMANAGER),
