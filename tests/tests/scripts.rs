@@ -47,8 +47,23 @@ fn api() {
 }
 
 #[test]
+fn bugs() {
+    run("bugs");
+}
+
+#[test]
+fn bugs_upgrade() {
+    run_upgrade("bugs-upgrade");
+}
+
+#[test]
 fn logic() {
     run("logic");
+}
+
+#[test]
+fn map_matching() {
+    run("map-matching");
 }
 
 #[test]
