@@ -1,0 +1,135 @@
+"""The folder that keeps a day between runs.
+
+day.json    its parameters, range and costs; written last
+kept/       the node's data as it was stored, which no binary opens again
+prepared/   a copy that the binary under test has maintained
+node/       the copy that is being served: always here, because a lake has absolute paths
+other/      the data of ClickHouse or VictoriaMetrics
+"""
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from metrics import HEADERS, Connection
+from node import Node, Server, serve, wait_until
+
+from busy import clickhouse, events, pods
+
+PATH_HEADERS = {"/v1/traces": HEADERS["otlp"], "/v1/logs": HEADERS["otlp"], "/api/v1/write": HEADERS["remote-write"]}
+QUIET_WAIT_MAX_S = 120
+# The hours of a small day would be merged into a file that settles only after midnight. Busy hours are never merged.
+SETTINGS = ["lake.partition_max=hour"]
+
+
+def wait_until_quiet(server: Server, period_s: float = 0.2) -> None:
+    """Waits for a period in which the server uses less than 3 % of a core."""
+    for _ in range(int(QUIET_WAIT_MAX_S / period_s)):
+        before_ms = server.cpu_ms()
+        time.sleep(period_s)
+        if server.cpu_ms() - before_ms < 30 * period_s:
+            return
+    print(f"the server is still busy after {QUIET_WAIT_MAX_S} s, which counts in the next figures", file=sys.stderr)
+
+
+def remove(path: Path) -> None:
+    if path.exists():
+        shutil.rmtree(path)
+
+
+def copy(source: Path, target: Path) -> None:
+    def copy_file(old: str, new: str) -> None:
+        is_immutable = Path(old).is_relative_to(source / "lake") and old.endswith((".parquet", ".avro"))
+        (os.link if is_immutable else shutil.copy2)(old, new)
+
+    remove(target)
+    shutil.copytree(source, target, copy_function=copy_file)
+
+
+def shut_down(server: Server) -> None:
+    os.kill(server.pid, signal.SIGTERM)
+    wait_until("the server has exited", lambda: os.waitid(os.P_PID, server.pid, os.WEXITED | os.WNOWAIT | os.WNOHANG))
+
+
+def send(server: Server, requests: Iterator[events.Request]) -> int:
+    connection, total = Connection(server), 0
+    for path, count, body in requests:
+        connection.call(path, body, PATH_HEADERS.get(path, {"Content-Type": "application/json"}))
+        total += count
+    return total
+
+
+def empty_hot_tier(node: Node) -> None:
+    """Archived events stay in the log for ten minutes of a node's life, unless a deletion removes them."""
+    node.store([{"event_type": "log", "event_name": "marker", "actor_id": "marker"}])
+    # On a terminal, the command would ask for a confirmation.
+    command = [node.binary, "lake", "delete", "--tenant=default", "--actor=marker", f"--endpoint={node.grpc_url}"]
+    subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=True)
+
+    def is_trimmed() -> bool:
+        return all(shard["trimmed_seq"] == shard["tail_seq"] for shard in json.loads(node.call("/v1/status"))["shards"])
+
+    wait_until("the hot tier is empty", is_trimmed, 0.5)
+
+
+def store(folder: Path, binary: str, day: dict[str, Any]) -> None:
+    # Files settle five minutes after the end of their hour.
+    to_s = (int(time.time()) - 360) // 3600 * 3600
+    day = day | {"from_s": to_s - 3600 * (day["hours"] if day["series"] else events.HOURS), "to_s": to_s, "folder": str(folder)}
+    for name in ["node", "kept", "other"]:
+        remove(folder / name)
+    requests = (
+        pods.requests(day) if day["series"] else events.Day(day["seed"], day["timed_ids"]).requests(day["events"], day["from_s"])
+    )
+    with serve(binary, folder / "node", [*SETTINGS, "flush_interval=20s", "hot_retention=1s"]) as node:
+        before_ms = node.cpu_ms()
+        total = send(node, requests)
+        node.wait_until_archived()
+        node.run("lake", "maintain")
+        wait_until_quiet(node, 2)
+        day |= {"stored": total, "cpu_us_per_event": round((node.cpu_ms() - before_ms) * 1000 / total, 1)} | node.lake_size(total)
+        empty_hot_tier(node)
+        wait_until_quiet(node, 2)
+        files = [Path(file["path"].removeprefix("file://")) for file in json.loads(node.run("lake", "files", "--json"))["files"]]
+        day["settled_files"] = sum(path.name.startswith("settled-") for path in files)
+        day["paths"] = [str(path.relative_to(folder / "node")) for path in files]
+        shut_down(node)
+    (folder / "node").rename(folder / "kept")
+    (folder / "day.json").write_text(json.dumps(day, indent=2))
+
+
+def store_other(folder: Path, day: dict[str, Any], programs: Path) -> None:
+    other = folder / "other"
+    if (other / "complete").exists():
+        return
+    remove(other)
+    if day["series"]:
+        with pods.serve_victoriametrics(programs, other) as server:
+            send(server, pods.requests(day))
+            server.call("/internal/force_flush")
+            server.call("/internal/force_merge")
+            wait_until_quiet(server, 2)
+            shut_down(server)
+    else:
+        clickhouse.store(other, [folder / "kept" / path for path in day["paths"]])
+    (other / "complete").touch()
+
+
+def prepare(folder: Path, binary: str, settings: list[str]) -> float:
+    """Lets a binary bring a copy up to its own formats, and returns the CPU seconds of that."""
+    copy(folder / "kept", folder / "node")
+    with serve(binary, folder / "node", SETTINGS + settings) as node:
+        node.run("lake", "maintain")
+        wait_until_quiet(node, 2)
+        cpu_s = node.cpu_ms() / 1000
+        shut_down(node)
+    remove(folder / "prepared")
+    (folder / "node").rename(folder / "prepared")
+    return cpu_s
