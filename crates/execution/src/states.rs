@@ -8,7 +8,9 @@
 //! * [`gather`]: finds or computes their states
 //! * [`stored`]: a state as bytes
 //! * [`in_use`]: the recipes that are worth computing ahead
+//! * [`ahead`]: the part of that work that is done
 
+mod ahead;
 mod gather;
 mod in_use;
 mod recipe;

@@ -135,9 +135,11 @@ impl Cache {
     /// Removes the contents, the states and the filters on disk of all other data files.
     pub(crate) async fn retain(&self, paths: &[String]) {
         let kept: BTreeSet<u64> = paths.iter().map(|path| folder::name(path)).collect();
-        self.states.retain(&kept);
+        let (states, names) = (self.states.clone(), kept.clone());
+        drop(spawn_blocking(move || states.retain(&names)).await);
         self.blocks.retain(&kept).await;
-        self.each_folder(move |folder| folder.retain(&kept)).await;
+        self.each_folder(move |folder| folder.retain(|name| kept.contains(&name)))
+            .await;
     }
 
     async fn each_folder(&self, change: impl Fn(&Folder) + Send + 'static) {

@@ -159,6 +159,12 @@ impl Pinned {
         shared(&self.files.cache().lookups, lookup, find).await
     }
 
+    /// A part of each state's key, because a recreated table may reuse the name of a file.
+    #[must_use]
+    pub fn table_id(&self) -> u128 {
+        self.table.metadata().uuid().as_u128()
+    }
+
     /// The cached states of aggregates.
     #[must_use]
     pub fn states(&self) -> &States {

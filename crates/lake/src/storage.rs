@@ -115,6 +115,13 @@ impl Files {
         self
     }
 
+    /// Also keeps the states on disk. Only a program with the same `build` reads them.
+    #[must_use]
+    pub fn with_state_folder(mut self, disk: DiskCache, build: u64) -> Self {
+        self.cache.states.open_folder(disk, build);
+        self
+    }
+
     /// The same files, those of all buckets by way of another store.
     #[must_use]
     pub fn with_buckets(mut self, store: Arc<dyn ObjectStore>) -> Self {

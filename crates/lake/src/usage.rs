@@ -125,10 +125,11 @@ impl<'a> FilesByDay<'a> {
 
 async fn counts(table: &Pinned, file: &FileToRead) -> Result<Tally, LakeError> {
     let owner = TenantId::new(CACHED_AS).expect("invariant: it is a valid name");
-    let key = xxh3_128(file.path.as_bytes());
+    let key = xxh3_128(file.path.as_bytes()) ^ table.table_id();
     if let Some(Ok(known)) = table
         .states()
         .get(&owner, key)
+        .await
         .map(|json| serde_json::from_slice(&json))
     {
         return Ok(known);
@@ -187,7 +188,8 @@ async fn counts(table: &Pinned, file: &FileToRead) -> Result<Tally, LakeError> {
     let json = serde_json::to_vec(&tally)?.into();
     table
         .states()
-        .insert((&owner, key), json, [file.path.as_str()].into_iter(), false);
+        .insert(&owner, key, json, std::slice::from_ref(&file.path), false)
+        .await;
     Ok(tally)
 }
 

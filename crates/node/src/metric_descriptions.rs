@@ -114,7 +114,7 @@ describe! {
     /// clamped_timestamp, epoch_timestamp, unknown_field, base64_id, unknown_table, placeholder_id, split_span, near_quota,
     /// unstored_item, sampling_threshold.
     watershed_ingest_warnings_total: counter by signal, kind;
-    /// Size of the lake's caches on disk. `kind`: data, filters.
+    /// Size of the lake's caches on disk. `kind`: data, filters, states.
     watershed_lake_cache_disk_bytes: gauge by kind;
     /// Lookups that the lake's caches answered. `kind`: data (blocks of 64 KiB), filters, footers,
     /// manifests, metadata, states.

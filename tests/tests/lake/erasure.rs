@@ -84,6 +84,7 @@ async fn no_file_of_a_quiet_lake_keeps_deleted_rows() {
     // Entries that only the deleting node removes by itself.
     let cache = node.dir.path().join("lake-cache");
     let entries = || cache.read_dir().unwrap().map(|entry| entry.unwrap().path());
+    let entries = || entries().filter(|path| !path.ends_with("states"));
     let cached = Vec::from_iter(entries().map(|path| (std::fs::read(&path).unwrap(), path)));
     assert!(!cached.is_empty());
     assert_ne!(files_with_victim(&node.lake()), json!([]));
@@ -121,6 +122,35 @@ async fn no_file_of_a_quiet_lake_keeps_deleted_rows() {
     })
     .await;
     assert_eq!(entries().count(), 2, "those of the current files stay");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn states_on_disk_serve_the_next_start_until_a_deletion() {
+    let sql = "SELECT actor_id FROM events GROUP BY 1 ORDER BY 1";
+    let hits = r#"watershed_lake_cache_hits_total{kind="states"}"#;
+    let node = People::start(&[]);
+    node.archive("acme", &["ann", VICTIM]).await;
+    assert_eq!(
+        texts(&node.client("acme").await, sql).await,
+        ["ann", VICTIM]
+    );
+    let node = node.restart(&[], |_| {});
+    assert_eq!(
+        texts(&node.client("acme").await, sql).await,
+        ["ann", VICTIM]
+    );
+    assert!(node.server.metric(hits) > 0.0);
+    let states = node.dir.path().join("lake-cache/states");
+    let has_victim = || {
+        let files = states.read_dir().unwrap().flatten();
+        let mut contents = files.filter_map(|file| std::fs::read(file.path()).ok());
+        contents.any(|bytes| String::from_utf8_lossy(&bytes).contains(VICTIM))
+    };
+    assert!(has_victim());
+    assert_eq!(node.delete("acme", VICTIM).await, 1);
+    let node = node.restart(&["lake.expiry_interval=1s"], |_| {});
+    assert_eq!(texts(&node.client("acme").await, sql).await, ["ann"]);
+    until("no state has the rows", async || !has_victim()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,17 +9,18 @@
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
-use bytes::Bytes;
 use datafusion::common::runtime::SpawnedTask;
 use datafusion::common::{DataFusionError, Result, exec_datafusion_err};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::stream::RecordBatchReceiverStream;
 use futures::future::BoxFuture;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, mpsc};
 use watershed_lake::{FileFilter, Pinned};
 use watershed_memory::Reservation;
 
+use super::ahead::Ahead;
 use super::recipe::Recipe;
 use super::stored;
 use super::times::Times;
@@ -46,8 +47,8 @@ pub struct Gather {
     pub(super) pinned: Pinned,
     pub(super) parts: Vec<FilePart>,
     pub(super) progress: Progress,
-    /// Whether no query waits. Then one scan runs at a time, and only uncut units are computed.
-    pub(super) is_ahead: bool,
+    /// Set if no query waits. Then one scan runs at a time, and only uncut units are computed.
+    pub(super) ahead: Option<Arc<Mutex<Ahead>>>,
 }
 
 impl Gather {
@@ -59,14 +60,14 @@ impl Gather {
             pinned: scan.pinned.clone(),
             parts: scan.parts()?,
             progress: scan.progress.clone(),
-            is_ahead: false,
+            ahead: None,
         })
     }
 
     pub fn start(self: Arc<Self>, context: Arc<TaskContext>) -> SendableRecordBatchStream {
         let mut states = RecordBatchReceiverStream::builder(Arc::clone(&self.recipe.schema), 1);
         let turns = match self.pinned.requests_max() {
-            _ if self.is_ahead => 1,
+            _ if self.ahead.is_some() => 1,
             Some(requests) => {
                 let fitting = Scope::current().spare_bytes() / TURN_MEMORY_BYTES;
                 requests.min(fitting).max(cores())
@@ -134,13 +135,23 @@ impl Run {
         let gather = &*self.gather;
         let now_us = chrono::Utc::now().timestamp_micros();
         let units = Unit::all(&gather.parts, gather.times, now_us);
-        let units = units.into_iter().map(Arc::new).collect();
-        self.merged(units, false, false).await.map(drop)
+        let mut units = Vec::from_iter(units.into_iter().map(Arc::new));
+        let Some(ahead) = &gather.ahead else {
+            return self.merged(units, false, false).await.map(drop);
+        };
+        units.retain(|unit| ahead.lock().needs(unit.lasting_hash()));
+        for unit in units {
+            let hash = unit.lasting_hash();
+            Arc::clone(self).state(unit, false, false).await?;
+            ahead.lock().finished.insert(hash);
+        }
+        Ok(())
     }
 
     fn key(&self, unit: &Unit) -> u128 {
-        let both = [self.gather.recipe.key.0, unit.hash].map(u128::to_le_bytes);
-        xxhash_rust::xxh3::xxh3_128(both.as_flattened())
+        let Gather { recipe, pinned, .. } = &*self.gather;
+        let all = [recipe.key.0, pinned.table_id(), unit.hash].map(u128::to_le_bytes);
+        xxhash_rust::xxh3::xxh3_128(all.as_flattened())
     }
 
     fn bytes_max(&self) -> usize {
@@ -148,9 +159,9 @@ impl Run {
         spare.min(COMPRESSION * self.gather.pinned.states().state_bytes_max())
     }
 
-    fn cached(&self, unit: &Unit) -> Result<Option<State>> {
+    async fn cached(&self, unit: &Unit) -> Result<Option<State>> {
         let Gather { recipe, pinned, .. } = &*self.gather;
-        let Some(bytes) = pinned.states().get(&recipe.tenant, self.key(unit)) else {
+        let Some(bytes) = pinned.states().get(&recipe.tenant, self.key(unit)).await else {
             return Ok(None);
         };
         let mut state = State::empty();
@@ -160,18 +171,16 @@ impl Run {
         Ok(Some(state))
     }
 
-    /// A unit that the range cuts serves only the same range.
-    fn keep(&self, unit: &Unit, state: &State, is_spare: bool) -> Result<()> {
+    /// Returns whether it is small enough. A unit that the range cuts serves only the same range.
+    async fn keep(&self, unit: &Unit, state: &State, is_spare: bool) -> Result<bool> {
         let Gather { recipe, pinned, .. } = &*self.gather;
-        let bytes: Bytes = stored::encode(&state.batches, &recipe.schema)?;
-        if bytes.len() <= pinned.states().state_bytes_max() {
-            let paths = unit.parts().into_iter().map(|part| part.file.path.as_str());
-            let (key, is_spare) = (self.key(unit), is_spare || !unit.times.is_unbounded());
-            pinned
-                .states()
-                .insert((&recipe.tenant, key), bytes, paths, is_spare);
-        }
-        Ok(())
+        let bytes = stored::encode(&state.batches, &recipe.schema)?;
+        let paths = Vec::from_iter(unit.parts().iter().map(|part| part.file.path.clone()));
+        let (key, is_spare) = (self.key(unit), is_spare || !unit.times.is_unbounded());
+        let states = pinned.states();
+        Ok(states
+            .insert(&recipe.tenant, key, bytes, &paths, is_spare)
+            .await)
     }
 
     async fn send(&self, state: State) -> Result<()> {
@@ -242,13 +251,13 @@ impl Run {
         Box::pin(async move {
             check_cancelled()?;
             let unit = &*unit;
-            let state = match (self.cached(unit)?, &unit.rows) {
+            let state = match (self.cached(unit).await?, &unit.rows) {
                 (Some(state), _) => Some(state),
                 (None, Rows::Period(units)) => {
                     let state = self.merged(units.clone(), true, false).await?;
-                    state
-                        .iter()
-                        .try_for_each(|state| self.keep(unit, state, false))?;
+                    if let Some(state) = &state {
+                        self.keep(unit, state, false).await?;
+                    }
                     return Ok(state);
                 }
                 (None, Rows::Slices(part)) => self.of_slices(unit, part).await?,
@@ -276,9 +285,9 @@ impl Run {
             Some(Arc::new(unit))
         }));
         let state = self.merged(units, unit.times.is_unbounded(), true).await?;
-        state
-            .iter()
-            .try_for_each(|state| self.keep(unit, state, false))?;
+        if let Some(state) = &state {
+            self.keep(unit, state, false).await?;
+        }
         Ok(state)
     }
 
@@ -288,7 +297,8 @@ impl Run {
         times: Times,
         is_spare: bool,
     ) -> Result<Option<State>> {
-        if self.gather.is_ahead && !times.is_unbounded() {
+        let ahead = self.gather.ahead.as_ref();
+        if ahead.is_some_and(|ahead| !times.is_unbounded() || ahead.lock().is_futile) {
             return Ok(None);
         }
         let wanted = 1 + (part.bytes.end - part.bytes.start) / TURN_BYTES;
@@ -298,13 +308,18 @@ impl Run {
         let Gather { recipe, pinned, .. } = &*self.gather;
         let unit = Unit::of_part(part.clone(), times, Rows::Scanned);
         let claim = pinned.states().claim(self.key(&unit)).await;
-        if let Some(state) = self.cached(&unit)? {
+        if let Some(state) = self.cached(&unit).await? {
             return Ok(Some(state));
         }
         let plan = recipe.over_rows(pinned, std::slice::from_ref(part), times, &self.context)?;
-        let computed = self.compute(plan).await?;
-        if let Computed::Whole(state) = &computed {
-            self.keep(&unit, state, is_spare)?;
+        let mut computed = self.compute(plan).await?;
+        let is_kept = match &mut computed {
+            Computed::Whole(state) => self.keep(&unit, state, is_spare).await?,
+            Computed::TooLarge(..) => false,
+        };
+        if let Some(ahead) = ahead.filter(|_| !is_kept) {
+            ahead.lock().is_futile = true;
+            return Ok(None);
         }
         // Other queries must not wait for the reader of this one.
         drop(claim);

@@ -9,6 +9,7 @@ use watershed_lake::{FileFilter, LakeError, Pinned};
 use watershed_schema::TenantId;
 use watershed_supervision::boxed;
 
+use super::ahead::Ahead;
 use super::gather::Gather;
 use super::recipe::Recipe;
 use super::times::Times;
@@ -34,6 +35,7 @@ pub struct Use {
     length_us: Option<i64>,
     at: Instant,
     is_repeated: bool,
+    ahead: Arc<Mutex<Ahead>>,
 }
 
 /// The uses of all tenants, the oldest first.
@@ -56,6 +58,7 @@ impl InUse {
             length_us: times.from_us.map(|from| now_us.saturating_sub(from)),
             at: Instant::now(),
             is_repeated: all.remove(&recipe.key.0).is_some(),
+            ahead: Arc::default(),
         };
         let own = || {
             all.iter()
@@ -69,7 +72,8 @@ impl InUse {
         all.insert(recipe.key.0, one);
     }
 
-    /// Those that were used twice, and not within `idle`. The others keep their own states ready.
+    /// Starts a round for those that were used twice, and not within `idle`. The others keep their own
+    /// states ready.
     pub fn waiting(&self, idle: Duration) -> Vec<Use> {
         let mut all = self.0.lock();
         all.retain(|_, one| {
@@ -81,7 +85,8 @@ impl InUse {
         let waiting = all
             .values()
             .rev()
-            .filter(|one| one.is_repeated && one.at.elapsed() >= idle);
+            .filter(|one| one.is_repeated && one.at.elapsed() >= idle)
+            .filter(|one| one.ahead.lock().start_round());
         waiting.cloned().collect()
     }
 }
@@ -119,7 +124,7 @@ impl Use {
             pinned: pinned.clone(),
             parts: parts.collect(),
             progress: Progress::default(),
-            is_ahead: true,
+            ahead: Some(Arc::clone(&self.ahead)),
         })
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::hash::Hash as _;
 use std::sync::Arc;
 
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
 use super::times::Times;
 use crate::runtime::cores;
@@ -73,6 +73,14 @@ impl Unit {
             ..times
         };
         in_periods(files.collect(), &PERIODS_US, ended)
+    }
+
+    /// A hash that stays the same while the start of a range moves through the unit.
+    pub(super) fn lasting_hash(&self) -> u128 {
+        match &self.rows {
+            Rows::Slices(part) if !self.times.is_unbounded() => xxh3_128(part.file.path.as_bytes()),
+            _ => self.hash,
+        }
     }
 
     pub(super) fn parts(&self) -> Vec<&FilePart> {

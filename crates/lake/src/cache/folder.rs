@@ -1,11 +1,10 @@
-//! A folder of cache files, each named after a data file. The least recently used one is evicted first.
+//! A folder of cache files, each named by a hash. The least recently used one is evicted first.
 //!
 //! The folder stays within its limit and leaves a part of the disk free. Nothing is synced, and any
 //! file may disappear: readers verify checksums and fall back to the lake.
 
 mod uses;
 
-use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -169,9 +168,9 @@ impl Folder {
     }
 
     /// Removes all other files.
-    pub(super) fn retain(&self, kept: &BTreeSet<u64>) {
+    pub(super) fn retain(&self, is_kept: impl Fn(u64) -> bool) {
         let names = self.uses.lock().names();
-        let others = names.into_iter().filter(|name| !kept.contains(name));
+        let others = names.into_iter().filter(|name| !is_kept(*name));
         others.for_each(|name| self.remove(name));
     }
 

@@ -1,6 +1,9 @@
 //! The states of aggregates over data files, as bytes. Files never change, so no state becomes wrong.
 //!
-//! When it is full, the tenant that holds most gives way, with the state that it used least recently.
+//! When the memory is full, the tenant that holds most gives way, with the state that it used least
+//! recently. The [`disk`] has copies, which outlive a restart.
+
+mod disk;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Weak};
@@ -9,10 +12,13 @@ use bytes::Bytes;
 use hashlink::LinkedHashMap;
 use parking_lot::Mutex;
 use tokio::sync::OwnedMutexGuard;
+use tokio::task::spawn_blocking;
 use watershed_schema::TenantId;
 use watershed_supervision::boxed;
 
-use super::{ENTRY_BYTES, counted, folder};
+use super::folder::{self, DiskCache, Folder};
+use super::{ENTRY_BYTES, counted};
+use disk::Disk;
 
 /// The default size.
 pub const STATE_CACHE_BYTES_DEFAULT: usize = 128 << 20;
@@ -24,6 +30,7 @@ const STATE_SHARE: usize = 32;
 pub struct States {
     bytes_max: usize,
     kept: Arc<Mutex<Kept>>,
+    disk: Option<Arc<Disk>>,
 }
 
 #[derive(Debug, Default)]
@@ -39,11 +46,11 @@ struct OfTenant {
     bytes: usize,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct State {
     value: Bytes,
     /// The names of the files that it describes.
-    files: Box<[u64]>,
+    files: Arc<[u64]>,
 }
 
 impl State {
@@ -57,7 +64,12 @@ impl States {
         Self {
             bytes_max,
             kept: Arc::default(),
+            disk: None,
         }
+    }
+
+    pub(crate) fn open_folder(&mut self, disk: DiskCache, build: u64) {
+        self.disk = Folder::open(disk, "states").map(|folder| Arc::new(Disk { folder, build }));
     }
 
     /// The size of the largest state that is worth keeping.
@@ -73,24 +85,63 @@ impl States {
     }
 
     /// A state, which then is the last to go.
-    #[must_use]
-    pub fn get(&self, tenant: &TenantId, key: u128) -> Option<Bytes> {
-        let mut kept = self.kept.lock();
-        let own = kept.tenants.get_mut(tenant);
-        let state = own.and_then(|own| own.states.to_back(&key));
-        counted("states", state.map(|state| state.value.clone()))
+    #[boxed]
+    pub async fn get(&self, tenant: &TenantId, key: u128) -> Option<Bytes> {
+        let mut state = self.in_memory(tenant, key);
+        if let Some(disk) = self.disk.clone() {
+            let id = disk.id(tenant, key);
+            match (&state, disk.folder.has(id.name)) {
+                (Some(used), false) => self.write(tenant, key, used.clone()).await,
+                (None, true) => {
+                    state = spawn_blocking(move || disk.read(id)).await.ok().flatten();
+                    if let Some(read) = &state {
+                        self.remember(tenant, key, read.clone(), false);
+                    }
+                }
+                _ => {}
+            }
+        }
+        counted("states", state.map(|state| state.value))
     }
 
-    /// Keeps the state of some files. One that `is_spare` is the first to go, unless it is used.
-    pub fn insert<'a>(
+    /// Keeps the state of some files, and returns `false` if it is too large for that. Until it is
+    /// used, one that `is_spare` is only in memory and the first to go.
+    #[boxed]
+    pub async fn insert(
         &self,
-        (tenant, key): (&TenantId, u128),
+        tenant: &TenantId,
+        key: u128,
         value: Bytes,
-        paths: impl Iterator<Item = &'a str>,
+        paths: &[String],
         is_spare: bool,
-    ) {
-        let files = paths.map(folder::name).collect();
-        let (state, kept) = (State { value, files }, &mut *self.kept.lock());
+    ) -> bool {
+        if value.len() > self.state_bytes_max() {
+            return false;
+        }
+        let files = paths.iter().map(|path| folder::name(path)).collect();
+        let state = State { value, files };
+        self.remember(tenant, key, state.clone(), is_spare);
+        if !is_spare {
+            self.write(tenant, key, state).await;
+        }
+        true
+    }
+
+    async fn write(&self, tenant: &TenantId, key: u128, state: State) {
+        if let Some(disk) = self.disk.clone().filter(|disk| !disk.folder.rests()) {
+            let id = disk.id(tenant, key);
+            // It fails only when the process ends.
+            drop(spawn_blocking(move || disk.write(id, &state)).await);
+        }
+    }
+
+    fn in_memory(&self, tenant: &TenantId, key: u128) -> Option<State> {
+        let mut kept = self.kept.lock();
+        kept.tenants.get_mut(tenant)?.states.to_back(&key).cloned()
+    }
+
+    fn remember(&self, tenant: &TenantId, key: u128, state: State, is_spare: bool) {
+        let kept = &mut *self.kept.lock();
         let own = kept.tenants.entry(tenant.clone()).or_default();
         if own.states.contains_key(&key) {
             return;
@@ -123,8 +174,11 @@ impl States {
         turn.lock_owned().await
     }
 
-    /// Removes the states that describe any other file.
+    /// Removes the states that describe any other file. Blocks.
     pub(crate) fn retain(&self, files: &BTreeSet<u64>) {
+        if let Some(disk) = &self.disk {
+            disk.retain(files);
+        }
         let kept = &mut *self.kept.lock();
         kept.tenants.retain(|_, own| {
             let is_current = |state: &State| state.files.iter().all(|file| files.contains(file));
@@ -150,16 +204,15 @@ mod tests {
 
     fn add(states: &States, name: &str, key: u128, is_spare: bool) {
         let (value, path) = (vec![0; BYTES - ENTRY_BYTES - 8], key.to_string());
-        states.insert(
-            (&tenant(name), key),
-            value.into(),
-            [&*path].into_iter(),
-            is_spare,
-        );
+        let state = State {
+            value: value.into(),
+            files: [folder::name(&path)].into(),
+        };
+        states.remember(&tenant(name), key, state, is_spare);
     }
 
     fn keys(states: &States, name: &str) -> Vec<u128> {
-        Vec::from_iter((0..100).filter(|key| states.get(&tenant(name), *key).is_some()))
+        Vec::from_iter((0..100).filter(|key| states.in_memory(&tenant(name), *key).is_some()))
     }
 
     #[test]
@@ -176,7 +229,7 @@ mod tests {
     fn spare_state_stays_only_while_there_is_space_or_once_it_is_used() {
         let states = States::new(3 * BYTES);
         (1..4).for_each(|key| add(&states, "a", key, key > 1));
-        assert!(states.get(&tenant("a"), 3).is_some());
+        assert!(states.in_memory(&tenant("a"), 3).is_some());
         add(&states, "a", 4, false);
         add(&states, "a", 5, true);
         assert_eq!(keys(&states, "a"), [1, 3, 4]);
@@ -188,6 +241,85 @@ mod tests {
         (1..4).for_each(|key| add(&states, "a", key, false));
         states.retain(&[folder::name("2")].into());
         assert_eq!((keys(&states, "a"), states.bytes()), (vec![2], BYTES));
+    }
+
+    /// The cache after a start, with space for four small states on disk.
+    fn started(dir: &tempfile::TempDir, build: u64) -> States {
+        let disk = DiskCache {
+            folder: dir.path().to_owned(),
+            bytes_max: 16 << 10,
+            free_bytes_min: 0,
+        };
+        let mut states = States::new(100 * BYTES);
+        states.open_folder(disk, build);
+        states
+    }
+
+    async fn store(states: &States, key: u128, is_spare: bool) {
+        let (owner, paths) = (tenant("a"), ["file".to_owned()]);
+        assert!(
+            states
+                .insert(&owner, key, "value".into(), &paths, is_spare)
+                .await
+        );
+    }
+
+    fn files(dir: &tempfile::TempDir) -> Vec<std::path::PathBuf> {
+        Vec::from_iter(
+            dir.path()
+                .read_dir()
+                .unwrap()
+                .map(|file| file.unwrap().path()),
+        )
+    }
+
+    #[tokio::test]
+    async fn stored_state_serves_only_its_tenant_key_and_build() {
+        let dir = tempfile::tempdir().unwrap();
+        store(&started(&dir, 1), 7, false).await;
+        let own = files(&dir).remove(0);
+        for (name, key, build) in [("b", 7, 1), ("a", 8, 1), ("a", 7, 2)] {
+            // Not even if the names collide.
+            let disk = started(&dir, build).disk.unwrap();
+            std::fs::copy(&own, disk.folder.at(disk.id(&tenant(name), key).name)).unwrap();
+            assert_eq!(started(&dir, build).get(&tenant(name), key).await, None);
+        }
+        assert_eq!(
+            started(&dir, 1).get(&tenant("a"), 7).await.unwrap(),
+            "value"
+        );
+        started(&dir, 2).retain(&[folder::name("file")].into());
+        assert!(files(&dir).is_empty());
+    }
+
+    #[tokio::test]
+    async fn state_with_any_damaged_byte_is_a_miss() {
+        let dir = tempfile::tempdir().unwrap();
+        store(&started(&dir, 1), 7, false).await;
+        let path = files(&dir).remove(0);
+        let intact = std::fs::read(&path).unwrap();
+        for at in 0..=intact.iter().rposition(|byte| *byte != 0).unwrap() {
+            let mut flipped = intact.clone();
+            flipped[at] ^= 0x80;
+            for damaged in [&flipped[..], &intact[..at]] {
+                std::fs::write(&path, damaged).unwrap();
+                assert_eq!(started(&dir, 1).get(&tenant("a"), 7).await, None, "{at}");
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn disk_is_bounded_and_takes_a_spare_state_once_it_is_used() {
+        let dir = tempfile::tempdir().unwrap();
+        let states = started(&dir, 1);
+        store(&states, 0, true).await;
+        assert!(files(&dir).is_empty());
+        assert!(states.get(&tenant("a"), 0).await.is_some());
+        assert_eq!(files(&dir).len(), 1);
+        for key in 1..20 {
+            store(&states, key, false).await;
+        }
+        assert_eq!(files(&dir).len(), 4);
     }
 
     #[tokio::test]

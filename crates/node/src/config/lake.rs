@@ -126,6 +126,7 @@ pub struct LakeConfig {
     /// when the disk gets full; 0 disables it.
     pub data_cache: SizeSetting,
     /// Memory for the partial results of aggregates, which make repeated queries fast; 0 disables it.
+    /// They take up to four times as much disk space, in `lake-cache/states`.
     pub state_cache: SizeSetting,
     /// S3 and compatible object stores.
     pub s3: S3Config,

@@ -9,7 +9,7 @@ use watershed_lake::{CompactionLimits, DeleteFilter, STATE_CACHE_BYTES_DEFAULT};
 use watershed_query::{Engine, Limits, Optimization};
 use watershed_schema::{BatchBuilder, Column, DAY_US, Epoch, TenantId};
 
-use super::cold::{Cold, HOUR_US, LIMITS, SHARD, open_with, trace};
+use super::cold::{Cold, HOUR_US, LIMITS, SHARD, disk_cache, open_with, trace};
 use super::hot::Hot;
 use super::merged::{ROWS, Table, run};
 use crate::support::cluster::cluster;
@@ -33,6 +33,19 @@ impl World {
             hot: Arc::default(),
             rng: Rng::with_seed(seed),
         }
+    }
+
+    /// Empties the memory, and keeps states on disk from now on.
+    async fn restart(&mut self) -> Engine {
+        let files = Files::default().with_local(Arc::clone(&self.cold.store) as _);
+        let files = files.with_state_folder(disk_cache(&self.cold.dir.path().join("states")), 1);
+        self.cold.lake = open_with(&self.cold.dir, files).await;
+        self.engine(&[])
+    }
+
+    fn state_files(&self) -> Vec<std::path::PathBuf> {
+        let files = self.cold.dir.path().join("states").read_dir();
+        Vec::from_iter(files.expect("lists").flatten().map(|file| file.path()))
     }
 
     fn engine(&self, off: &[Optimization]) -> Engine {
@@ -360,4 +373,72 @@ async fn states_are_computed_ahead_for_what_was_used_twice() {
     let expected = run(&world.engine(Optimization::ALL), &twice).await.unwrap();
     assert_eq!(world.counted(&engine, &twice).await, (expected, 0));
     assert!(world.counted(&engine, &once).await.1 > 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn work_ahead_does_not_repeat_what_it_cannot_keep() {
+    // Each state is too large, or all of them together are.
+    for (value, files, is_futile) in [("array_agg(id)", 2, true), ("sum(length(id))", 60, false)] {
+        let mut world = World::new(1, 24 << 10).await;
+        let (engine, sql) = (
+            world.engine(&[]),
+            format!("SELECT count(*), {value} FROM events"),
+        );
+        let reads_ahead = async |world: &World| {
+            world.cold.store.take("");
+            engine.compute_states_ahead(Duration::ZERO).await;
+            world.cold.store.take(".parquet").len()
+        };
+        for day in 0..files {
+            world.add(day * DAY_US);
+            world.archive().await;
+        }
+        for _ in 0..2 {
+            assert!(world.counted(&engine, &sql).await.1 > 0, "{sql}");
+        }
+        assert!(reads_ahead(&world).await > 0, "{sql}");
+        for _ in 0..2 {
+            assert_eq!(reads_ahead(&world).await, 0, "{sql}");
+        }
+        world.add(files * DAY_US);
+        world.archive().await;
+        assert_eq!(reads_ahead(&world).await == 0, is_futile, "{sql}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn states_outlive_a_restart_but_not_damage_or_erasure() {
+    let mut world = World::new(1, STATE_CACHE_BYTES_DEFAULT).await;
+    for hour in 0..3 {
+        world.add(hour * HOUR_US);
+        world.archive().await;
+    }
+    let sql = "SELECT actor_id, max(event_name), count(*) FROM events GROUP BY 1 ORDER BY 1";
+    let after_restart = async |world: &mut World| {
+        let engine = world.restart().await;
+        world.cold.lake.prune_disk_cache().await.unwrap();
+        let (rows, reads) = world.counted(&engine, sql).await;
+        (rows, reads > 0)
+    };
+    let (rows, _) = after_restart(&mut world).await;
+    assert_eq!(after_restart(&mut world).await, (rows.clone(), false));
+    for path in world.state_files() {
+        let mut bytes = std::fs::read(&path).unwrap();
+        bytes[200] ^= 1;
+        std::fs::write(path, bytes).unwrap();
+    }
+    for reads in [true, false] {
+        assert_eq!(after_restart(&mut world).await, (rows.clone(), reads));
+    }
+    let (engine, other) = (world.restart().await, TenantId::new("other").unwrap());
+    let theirs = texts(engine.sql(&other, sql, None).await).await.unwrap();
+    assert!(theirs[0][1].starts_with("other"), "{theirs:?}");
+
+    // Another node erases while this one is down.
+    world.cold.lake = open_with(&world.cold.dir, Files::default()).await;
+    world.delete("user 0").await;
+    let stale = world.state_files();
+    assert_eq!(run(&world.restart().await, sql).await.unwrap(), rows[3..]);
+    world.cold.lake.prune_disk_cache().await.unwrap();
+    assert!(!stale.is_empty() && stale.iter().all(|path| !path.exists()));
 }
