@@ -3,6 +3,7 @@
 //! A [`source`] is a file or a hot batch. Its cached index has the rows of each metric ([`groups`])
 //! and of each series ([`index`]). [`reader`] finds the rows that a selector needs, [`load`] makes series of
 //! them, and [`listing`] answers from the indexes. [`spans`] has the series that are computed.
+//! The index of a file outlives the cache and the process as [`states`].
 
 mod columns;
 pub mod evaluate;
@@ -10,9 +11,11 @@ mod groups;
 mod index;
 pub mod listing;
 mod load;
+mod part;
 mod reader;
 mod source;
 mod spans;
+mod states;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,6 +1,6 @@
 //! Reads `metric_buckets` and `metric_quantiles`. A text that is not what ingest writes gives `None`.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
 use watershed_promql::{CUSTOM_SCHEMA, Histogram, ResetHint};
@@ -12,7 +12,7 @@ const ZERO_THRESHOLD: f64 = 1e-128;
 const EXACT_DIGITS: usize = 15;
 
 /// The series that a point belongs to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(crate) enum Shape {
     /// One, of floats or native histograms.
     Single,

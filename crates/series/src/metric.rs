@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use serde::{Deserialize, Serialize};
 use watershed_promql::{Matcher, NAME};
 
 use crate::names;
@@ -24,7 +25,7 @@ pub struct NameColumns<'a> {
 }
 
 /// A stored name, unit and type.
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Metric {
     pub(crate) name: Box<str>,
     pub(crate) unit: Box<str>,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use watershed_promql::{Label, Labels, Matcher, NAME};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -91,13 +91,14 @@ impl SeriesColumns<'_> {
     }
 }
 
-/// One stored series.
-#[derive(Debug)]
+/// One stored series. It is serialized without its labels, which a [`crate::LabelIndex`] has.
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Stored {
     pub(crate) metric: Arc<Metric>,
     pub(crate) family: Arc<str>,
     pub(crate) shape: Shape,
     /// Without the name.
+    #[serde(skip)]
     pub(crate) labels: Labels,
     /// The bounds or quantiles of the row that it was read from.
     pub(crate) layout: Arc<[f64]>,
@@ -111,6 +112,7 @@ pub struct Stored {
     /// A hash of the resource and the scope's name.
     pub sender: u64,
     /// The labels of its `target_info`, with the name.
+    #[serde(skip)]
     pub target: Option<Labels>,
     /// The memory that it has added.
     pub bytes: usize,
@@ -181,16 +183,24 @@ impl Stored {
     /// Whether the matchers may select one of the series that it becomes.
     #[must_use]
     pub fn may_match(&self, matchers: &[Matcher]) -> bool {
-        let part = self.part();
-        let mut of_labels = matchers.iter().filter(|matcher| {
-            matcher.name() != NAME && Some(matcher.name()) != part.map(|(label, _)| label)
-        });
-        let is_named = |suffix| self.metric.is_named(&self.family, suffix, matchers);
+        let mut of_labels = matchers
+            .iter()
+            .filter(|matcher| self.is_decided_by(matcher));
         of_labels.all(|matcher| matcher.matches(self.label(matcher.name())))
-            && part.map_or_else(
-                || is_named(""),
-                |(_, suffix)| [suffix, SUM, COUNT].into_iter().any(is_named),
-            )
+            && self.may_be_named(matchers)
+    }
+
+    /// Whether a matcher is about a label that all of its series share.
+    pub(crate) fn is_decided_by(&self, matcher: &Matcher) -> bool {
+        matcher.name() != NAME && Some(matcher.name()) != self.part().map(|(label, _)| label)
+    }
+
+    pub(crate) fn may_be_named(&self, matchers: &[Matcher]) -> bool {
+        let is_named = |suffix| self.metric.is_named(&self.family, suffix, matchers);
+        self.part().map_or_else(
+            || is_named(""),
+            |(_, suffix)| [suffix, SUM, COUNT].into_iter().any(is_named),
+        )
     }
 
     /// Whether the selected series need `metric_buckets` or `metric_quantiles`.

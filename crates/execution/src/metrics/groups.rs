@@ -30,6 +30,9 @@ pub(super) const NAME_COLUMNS: [Column; 5] = [
 
 pub(super) type KnownMetric = Arc<Cached<Arc<Metric>>>;
 
+/// A metric with its key and its rows.
+type Found = (u128, Arc<Metric>, Vec<Range<usize>>);
+
 /// The rows of a metric in a source.
 pub(super) struct Group {
     pub(super) metric: KnownMetric,
@@ -89,9 +92,28 @@ impl Reader {
         if let Some(groups) = self.cached(source.key()) {
             return Ok(groups);
         }
+        let found: Vec<Found> = match self.state(source, source.key()).await {
+            Some(found) => found,
+            None => self.read_groups(source).await?,
+        };
+        let groups = Vec::from_iter(found.into_iter().map(|(key, metric, rows)| {
+            let (known, bytes) = (self.cached(key), metric.bytes());
+            Group {
+                metric: known.unwrap_or_else(|| self.cache(key, metric, bytes)),
+                parts: parts(rows),
+            }
+        }));
+        let parts = groups.iter().flat_map(|group| &group.parts);
+        let bytes = parts.map(|rows| 2 * size_of_val(rows) + size_of_val(&rows[..]));
+        let bytes = size_of_val(&groups[..]) + bytes.sum::<usize>();
+        Ok(self.cache(source.key(), groups, bytes))
+    }
+
+    async fn read_groups(&self, source: &Source) -> Result<Vec<Found>, QueryError> {
         let (held, mut bytes) = (self.hold("the names of metrics"), 0);
         let (mut found, mut positions) = (Vec::new(), HashMap::new());
         let own = source.rows(&self.events.tenant).await?;
+        let rows = own.iter().map(Range::len).sum();
         let (mut ranges, mut next) = (own.clone().into_iter(), 0..0);
         let mut batches = source.read(own, &NAME_COLUMNS, BATCH_ROWS_MAX).await?;
         while let Some(batch) = batches.try_next().await? {
@@ -106,10 +128,10 @@ impl Reader {
                 if let Some(metric) = self.metric(&names, at) {
                     let position = *positions.entry(metric.key).or_insert_with(|| {
                         bytes += 2 * metric.value.bytes();
-                        found.push((metric, Vec::new()));
+                        found.push((metric.key, Arc::clone(&metric.value), Vec::new()));
                         found.len() - 1
                     });
-                    add_rows(&mut found[position].1, next.start..next.start + count);
+                    add_rows(&mut found[position].2, next.start..next.start + count);
                     bytes += 2 * size_of::<Range<usize>>();
                 }
                 next.start += count;
@@ -117,14 +139,7 @@ impl Reader {
             }
             self.resize(&held, bytes)?;
         }
-        let groups = found.into_iter().map(|(metric, rows)| Group {
-            metric,
-            parts: parts(rows),
-        });
-        let groups = Vec::from_iter(groups);
-        let parts = groups.iter().flat_map(|group| &group.parts);
-        let bytes = parts.map(|rows| 2 * size_of_val(rows) + size_of_val(&rows[..]));
-        let bytes = size_of_val(&groups[..]) + bytes.sum::<usize>();
-        Ok(self.cache(source.key(), groups, bytes))
+        self.keep_state(source, source.key(), rows, &found).await;
+        Ok(found)
     }
 }

@@ -1,4 +1,4 @@
-//! The second level of a source's index: the series in a part of its rows, and the rows of each.
+//! Builds the second level of a source's index: the [`Part`]s.
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -8,11 +8,12 @@ use arrow::datatypes::{Float64Type, Int64Type, TimestampMicrosecondType};
 use datafusion::execution::memory_pool::MemoryReservation;
 use futures::TryStreamExt as _;
 use watershed_schema::Column;
-use watershed_series::{Describer, SeriesColumns, Stored, is_stale};
+use watershed_series::{Describer, LabelIndex, SeriesColumns, is_stale};
 use xxhash_rust::xxh3::{xxh3_128, xxh3_128_with_seed};
 
 use super::columns::{Texts, numbers, times, value};
 use super::groups::{NAME_COLUMNS, metric_end};
+use super::part::{Known, Members, Part, Run, seconds};
 use super::reader::Reader;
 use super::source::{Source, add_rows};
 use crate::QueryError;
@@ -21,6 +22,8 @@ use crate::series_cache::Cached;
 
 /// The rows of a run. A query reads whole runs.
 const RUN_ROWS: u16 = 256;
+/// A part of a file gets an index of its labels if it has this many rows for each series.
+const INDEXED_ROWS_MIN: usize = 4;
 /// The rows of a batch of labels and resources.
 pub(super) const WIDE_BATCH_ROWS: usize = 256;
 /// OTLP's flag for a point without a value.
@@ -42,45 +45,6 @@ pub(super) enum Detail {
     Rows,
     /// Its runs tell only the times of a series, so that it stays small when rows are not sorted.
     Times,
-}
-
-pub(super) type Known = Arc<Cached<Arc<Stored>>>;
-
-/// The series in a part of a metric's rows.
-#[derive(Default)]
-pub(super) struct Part {
-    pub(super) series: Vec<Known>,
-    /// In the order of the rows.
-    pub(super) runs: Vec<Run>,
-}
-
-/// Consecutive rows of one series.
-#[derive(Clone, Copy)]
-pub(super) struct Run {
-    start: u32,
-    count: u16,
-    /// The position in [`Part::series`].
-    pub(super) series: u16,
-    /// Whether the rows end the series.
-    pub(super) is_stale: bool,
-    /// The bounds of their times in seconds, limited to the years 1970 to 2106.
-    pub(super) seconds: (u32, u32),
-    /// The start of a running total, or 0.
-    pub(super) started_us: i64,
-}
-
-fn seconds(ms: i64) -> u32 {
-    u32::try_from((ms / 1000).max(0)).unwrap_or(u32::MAX)
-}
-
-impl Run {
-    pub(super) fn rows(&self) -> Range<usize> {
-        self.start as usize..self.start as usize + usize::from(self.count)
-    }
-
-    pub(super) fn overlaps(&self, (from_ms, to_ms): (i64, i64)) -> bool {
-        seconds(from_ms) <= self.seconds.1 && self.seconds.0 <= seconds(to_ms)
-    }
 }
 
 /// A row of a part that is being indexed.
@@ -148,6 +112,11 @@ impl Reader {
         rows: &[Range<usize>],
         detail: Detail,
     ) -> Result<Arc<Cached<Part>>, QueryError> {
+        let key = part_key(source.key(), rows, detail);
+        if let Some(part) = self.state::<Part>(source, key).await {
+            let bytes = part.bytes();
+            return Ok(self.cache(key, part, bytes));
+        }
         let (held, mut found) = (self.hold("the series of a metric"), Found::default());
         let count: usize = rows.iter().map(Range::len).sum();
         self.resize(&held, 2 * count * size_of::<Entry>())?;
@@ -156,12 +125,33 @@ impl Reader {
             .await?;
         let series = found.finish(&mut entries);
         let runs = runs(&entries, &series, detail)?;
-        let bytes = size_of_val(&series[..]) + size_of_val(&runs[..]);
-        Ok(self.cache(
-            part_key(source.key(), rows, detail),
-            Part { series, runs },
-            bytes,
-        ))
+        drop(entries);
+        let is_indexed = source.with_states().is_some() && count >= INDEXED_ROWS_MIN * series.len();
+        let series = if is_indexed {
+            let all = Vec::from_iter(series.iter().map(|known| (known.key, &*known.value)));
+            Members::Indexed(Box::new(LabelIndex::new(&all)))
+        } else {
+            Members::Shared(series)
+        };
+        let part = Part { series, runs };
+        let bytes = part.bytes();
+        if is_indexed {
+            self.resize(&held, 2 * bytes)?;
+            self.keep_state(source, key, count, &part).await;
+        }
+        Ok(self.cache(key, part, bytes))
+    }
+
+    /// A series of a part, shared with the other parts that have it.
+    pub(super) fn known(&self, part: &Part, at: usize) -> Known {
+        match &part.series {
+            Members::Shared(all) => Arc::clone(&all[at]),
+            Members::Indexed(index) => self.cached(index.key(at)).unwrap_or_else(|| {
+                let stored = index.stored(at);
+                let bytes = stored.bytes;
+                self.cache(index.key(at), Arc::new(stored), bytes)
+            }),
+        }
     }
 
     /// Reads the times and `metric_series`. Also returns the entries whose labels must be read.

@@ -12,8 +12,9 @@ use watershed_schema::Column;
 use watershed_series::{Cardinality, Census, Metadata, Metric, Stored, TARGET_INFO, is_selected};
 
 use super::columns::Texts;
-use super::index::{Part, WIDE_BATCH_ROWS};
+use super::index::WIDE_BATCH_ROWS;
 use super::load::{may_select_target, name_in};
+use super::part::{Members, Part};
 use super::reader::Reader;
 use super::source::Source;
 use super::{Charged, Listing, Pending, spans};
@@ -43,6 +44,11 @@ trait Tally: Send {
         Ok(())
     }
 
+    /// Itself, if it needs only the distinct labels and not the series that have them.
+    fn as_words(&mut self) -> Option<&mut Words> {
+        None
+    }
+
     /// Whether it needs only the names of metrics.
     fn is_of_names(&self) -> bool {
         false
@@ -67,6 +73,57 @@ impl Listing {
     }
 }
 
+/// The series and the senders that a selector has listed.
+#[derive(Default)]
+struct Seen {
+    series: HashSet<u128, RandomState>,
+    senders: HashSet<u64, RandomState>,
+}
+
+impl Seen {
+    /// Adds the selected series of a part.
+    fn add(
+        &mut self,
+        tally: &mut dyn Tally,
+        part: &Part,
+        selector: &Selector,
+        allow: Allow<'_>,
+    ) -> Allowed {
+        let matchers = &selector.matchers[..];
+        let within = part.within((selector.from_ms, selector.to_ms));
+        if may_select_target(matchers) {
+            for at in &within {
+                if let (sender, Some(labels)) = part.resource(*at)
+                    && self.senders.insert(sender)
+                {
+                    let added =
+                        is_selected(labels, matchers).then(|| tally.add_series(labels.clone()));
+                    allow(
+                        2 * size_of_val(&sender) + added.unwrap_or(0),
+                        tally.series(),
+                    )?;
+                }
+            }
+        }
+        let selected = part.select(within, matchers);
+        if let (Members::Indexed(index), Some(words)) = (&part.series, tally.as_words()) {
+            let (labels, kinds) = index.distinct(&selected, matchers);
+            for kind in kinds {
+                words.add_stored(kind, matchers, allow)?;
+            }
+            let added = labels.iter().map(|(name, value)| words.add(name, value));
+            return allow(added.sum(), 0);
+        }
+        for at in selected {
+            if self.series.insert(part.key(at)) {
+                allow(2 * size_of::<u128>(), 0)?;
+                tally.add_stored(&part.stored(at), matchers, allow)?;
+            }
+        }
+        Ok(())
+    }
+}
+
 async fn list<T: Tally>(
     reader: &Arc<Reader>,
     listing: &Listing,
@@ -75,36 +132,24 @@ async fn list<T: Tally>(
     let (range_ms, memory) = (listing.range_ms(), reader.hold("the listed series"));
     let tally = Mutex::new(tally);
     for matchers in listing.selectors() {
-        let seen = Mutex::new((HashSet::with_hasher(RandomState::default()), HashSet::new()));
-        let has_target = may_select_target(matchers);
+        let seen = Mutex::new(Seen::default());
+        let selector = Selector {
+            matchers: matchers.to_vec(),
+            from_ms: listing.from_ms,
+            to_ms: listing.to_ms,
+        };
         let take = |part: &Part| {
             let (mut tally, mut seen, mut bytes) = (tally.lock(), seen.lock(), memory.size());
-            let (series, targets) = &mut *seen;
-            for (key, stored) in part.within(range_ms) {
-                if !series.insert(key) {
-                    continue;
+            seen.add(&mut *tally, part, &selector, &mut |more, count| {
+                check_cancelled().map_err(QueryError::internal)?;
+                reader.allow_series(count, name_in(matchers))?;
+                let step = bytes / STEP_BYTES;
+                bytes += more;
+                match bytes / STEP_BYTES > step {
+                    true => reader.resize(&memory, bytes),
+                    false => Ok(()),
                 }
-                bytes += 2 * size_of_val(&key);
-                if stored.may_match(matchers) {
-                    tally.add_stored(stored, matchers, &mut |more, count| {
-                        check_cancelled().map_err(QueryError::internal)?;
-                        reader.allow_series(count, name_in(matchers))?;
-                        let step = bytes / STEP_BYTES;
-                        bytes += more;
-                        match bytes / STEP_BYTES > step {
-                            true => reader.resize(&memory, bytes),
-                            false => Ok(()),
-                        }
-                    })?;
-                }
-                if let Some(labels) = stored.target.as_ref().filter(|_| has_target)
-                    && targets.insert(stored.sender)
-                    && is_selected(labels, matchers)
-                {
-                    bytes += tally.add_series(labels.clone());
-                }
-            }
-            reader.allow_series(tally.series(), name_in(matchers))?;
+            })?;
             reader.resize(&memory, bytes)
         };
         let (take, tally, memory, seen) = (&take, &tally, &memory, &seen);
@@ -117,7 +162,7 @@ async fn list<T: Tally>(
                     return reader.each_part(&source, &wants, take).await.map(drop);
                 }
                 // Most names need no series. One resource is enough for the name `target_info`.
-                let has_resource = !seen.lock().1.is_empty();
+                let has_resource = !seen.lock().senders.is_empty();
                 let is_verbatim = async || {
                     let groups = reader.groups(&source).await?;
                     Ok::<_, QueryError>(
@@ -145,11 +190,6 @@ async fn list<T: Tally>(
             .boxed()
         };
         reader.each_source(range_ms, &visit).await?;
-        let selector = Selector {
-            matchers: matchers.to_vec(),
-            from_ms: listing.from_ms,
-            to_ms: listing.to_ms,
-        };
         for labels in spans::labels(reader, &selector).await? {
             let bytes = tally.lock().add_series(labels);
             reader.resize(memory, memory.size() + bytes)?;
@@ -220,6 +260,10 @@ impl Tally for Words {
             bytes += self.add(name, value);
         });
         allow(bytes, 0)
+    }
+
+    fn as_words(&mut self) -> Option<&mut Words> {
+        Some(self)
     }
 
     fn is_of_names(&self) -> bool {

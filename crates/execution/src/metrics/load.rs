@@ -17,7 +17,7 @@ use watershed_series::{
 };
 
 use super::columns::{Texts, numbers, times, value};
-use super::index::Part;
+use super::part::Part;
 use super::reader::{Reader, Wanted};
 use super::spans;
 use crate::QueryError;
@@ -302,21 +302,18 @@ async fn targets(
     let of_instance = Vec::from_iter(of_instance.cloned());
     let found = Mutex::new(Targets::new());
     let take = |part: &Part| {
-        let selected = |known: &super::index::Known| {
-            known
-                .value
-                .target
-                .clone()
-                .filter(|labels| is_selected(labels, &of_instance))
+        let selected = |at| {
+            let (_, target) = part.resource(at);
+            target.filter(|labels| is_selected(labels, &of_instance))
         };
-        let targets = Vec::from_iter(part.series.iter().map(selected));
+        let targets = Vec::from_iter((0..part.count()).map(selected));
         let (mut found, mut bytes) = (found.lock(), held.size());
         for run in part
             .runs
             .iter()
             .filter(|run| !run.is_stale && run.overlaps(range_ms))
         {
-            if let Some(labels) = &targets[usize::from(run.series)] {
+            if let Some(labels) = targets[usize::from(run.series)] {
                 let minutes = (run.seconds.0 / TARGET_STEP_S, run.seconds.1 / TARGET_STEP_S);
                 bytes += 32 * usize::from(found.entry(labels.clone()).or_default().insert(minutes));
             }

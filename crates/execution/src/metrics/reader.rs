@@ -10,9 +10,10 @@ use futures::future::BoxFuture;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use watershed_promql::Selector;
 use watershed_schema::{Column, EventType, TenantId};
-use watershed_series::{Metric, Stored};
+use watershed_series::Metric;
 
-use super::index::{Detail, Known, Part, Run};
+use super::index::Detail;
+use super::part::{Known, Part, Run};
 use super::source::{Batches, Source, add_rows};
 use super::{Backend, groups};
 use crate::QueryError;
@@ -247,18 +248,14 @@ impl Reader {
         let (matchers, range_ms) = (&selector.matchers, (selector.from_ms, selector.to_ms));
         let memory = self.hold("the rows of the selected series");
         let select = |part: &Part| {
-            let is_wanted = Vec::from_iter(
-                part.series
-                    .iter()
-                    .map(|known| known.value.may_match(matchers)),
-            );
-            let runs = part
-                .runs
-                .iter()
-                .filter(|run| is_wanted[usize::from(run.series)] && run.overlaps(range_ms));
-            let wanted = Vec::from_iter(runs.map(|run| Wanted {
-                series: Arc::clone(&part.series[usize::from(run.series)]),
-                run: *run,
+            let mut selected = vec![None; part.count()];
+            for at in part.select(part.within(range_ms), matchers) {
+                selected[at] = Some(self.known(part, at));
+            }
+            let wanted = Vec::from_iter(part.runs.iter().filter_map(|&run| {
+                let series = selected[usize::from(run.series)].as_ref();
+                let series = Arc::clone(series.filter(|_| run.overlaps(range_ms))?);
+                Some(Wanted { series, run })
             }));
             let rows: usize = wanted.iter().map(|one| one.run.rows().len()).sum();
             self.resize(
@@ -285,19 +282,5 @@ impl Reader {
             batches,
             _memory: memory,
         })
-    }
-}
-
-impl Part {
-    /// The series that may have rows in the range.
-    pub(super) fn within(&self, range_ms: (i64, i64)) -> impl Iterator<Item = (u128, &Stored)> {
-        let mut is_within = vec![false; self.series.len()];
-        for run in self.runs.iter().filter(|run| run.overlaps(range_ms)) {
-            is_within[usize::from(run.series)] = true;
-        }
-        let series = self.series.iter().zip(is_within);
-        series
-            .filter(|(_, is_within)| *is_within)
-            .map(|(known, _)| (known.key, &*known.value))
     }
 }

@@ -18,7 +18,7 @@ use crate::QueryError;
 
 /// A file of a snapshot. Rows are numbered through all of its row groups.
 pub(crate) struct TenantFile {
-    pinned: Pinned,
+    pub(crate) pinned: Pinned,
     pub(crate) file: FileToRead,
     footer: OnceCell<ArrowReaderMetadata>,
 }
