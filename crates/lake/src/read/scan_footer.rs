@@ -51,7 +51,9 @@ pub(super) fn reduce(
         let name = crate::schema::column(id).map(Column::name);
         let name = name.or_else(|| derived.get(&id).map(String::as_str));
         if let Some(name) = name.filter(|_| !found.is_nested)
-            && (kept.is_empty() || !groups.iter().all(|group| is_all_null(group.column(leaf))))
+            && (kept.is_empty()
+                || derived.contains_key(&id)
+                || !groups.iter().all(|group| is_all_null(group.column(leaf))))
         {
             kept.push(leaf);
             fields.push(renamed(&file.schema_descr().column(leaf), name)?);
