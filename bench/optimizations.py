@@ -38,6 +38,7 @@ FUNNEL = (
 REQUESTS = {
     "search": NEWEST,
     "direct_lookup": "/jaeger/api/traces/{run:032x}",
+    "keys_first": f"SELECT count(properties) {LAKE} AND trace_id IN (SELECT trace_id {LAKE} AND id = 'event-0-{{run}}')",
     "word_index": f"SELECT count(*) {LAKE} AND has_word(log_message, '{{run}}')",
     "hot_ids": f"SELECT count(properties) {HOT} AND id = 'event-{LAKE_DAYS}-{{run}}'",
     "header_counts": "SELECT count(*) FROM events",

@@ -34,6 +34,8 @@ optimizations! {
     Search = "search",
     /// Traces and sessions are read without planning a query.
     DirectLookup = "direct_lookup",
+    /// The few keys of one side of a join are looked up in the other.
+    KeysFirst = "keys_first",
     /// Blocks of lake files are skipped by the words that they contain.
     WordIndex = "word_index",
     /// Hot batches and rows are skipped by `id` and `actor_id` before they become columns.

@@ -22,6 +22,7 @@ mod condition;
 mod distributed;
 mod engine;
 mod history;
+mod keys_first;
 mod live;
 mod lookup;
 mod metrics;

@@ -37,6 +37,7 @@ use watershed_schema::TenantId;
 use crate::Engine;
 use crate::Optimization;
 use crate::SearchIncomplete;
+use crate::keys_first;
 use crate::runtime::{self, cores};
 use crate::session::Planner;
 use candidates::Candidates;
@@ -62,6 +63,7 @@ pub(crate) async fn execute(
 ) -> Result<SendableRecordBatchStream> {
     let (planner, plan) = Planner::optimize(query)?;
     let Some(shape) = Shape::of(&plan) else {
+        let plan = Box::pin(keys_first::apply(&planner, plan)).await?;
         return engine.execute(tenant, planner.physical(&plan).await?).await;
     };
     let sources = Arc::new(Sources::list(planner, shape).await?);

@@ -9,6 +9,8 @@ use crate::selection::between;
 
 /// The time around a range in which the other events of a trace or a session count.
 const MARGIN_US: i64 = 3_600_000_000;
+/// The scans for the terms of one search.
+const SCANS_MAX: usize = 3;
 
 /// The SQL condition for the times of those events.
 pub(crate) fn around(from_us: i64, to_us: i64) -> String {
@@ -46,9 +48,12 @@ pub(crate) fn condition(
         Vec::from_iter(some.map(|term| term.condition.as_str()))
     });
     let mut conditions = Vec::new();
-    if !wanted.is_empty() {
-        conditions.push(format!("{key} IN ({})", having(key, &wanted, times)));
-    }
+    // With a scan for each term, the engine can start with the keys of a rare one.
+    let scans = wanted.chunks(wanted.len().div_ceil(SCANS_MAX).max(1));
+    let keys = scans.map(|some| having(key, some, times));
+    let keys =
+        keys.reduce(|all, next| format!("SELECT {key} FROM ({all}) WHERE {key} IN ({next})"));
+    conditions.extend(keys.map(|keys| format!("{key} IN ({keys})")));
     if !unwanted.is_empty() {
         let any = format!("({})", unwanted.join(") OR ("));
         conditions.push(format!("{key} NOT IN ({})", having(key, &[&any], times)));

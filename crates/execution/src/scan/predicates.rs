@@ -20,7 +20,12 @@ pub struct Predicates {
     pub not_null: Vec<Column>,
     /// For each of these columns, one of the values.
     pub ids: Vec<(Column, Vec<String>)>,
+    /// One of these is the `person_id`.
+    pub persons: Vec<String>,
 }
+
+/// The name that [`column`] gives to the person of an event.
+const PERSON_ID: &str = "person_id";
 
 impl Predicates {
     /// All `filters` hold for every wanted row.
@@ -102,7 +107,9 @@ impl Predicates {
                 values.iter().map(|value| (*value).to_owned()).collect(),
             ));
         }
-        if name == Column::EventType.name() {
+        if name == PERSON_ID {
+            self.persons = values.iter().map(|value| (*value).to_owned()).collect();
+        } else if name == Column::EventType.name() {
             let known: Option<Vec<_>> = values
                 .iter()
                 .map(|label| EventType::from_name(label))
@@ -163,6 +170,10 @@ fn column(expr: &Expr) -> Option<&str> {
     match expr {
         Expr::Column(column) => Some(&column.name),
         Expr::Alias(alias) => column(&alias.expr),
+        Expr::ScalarFunction(call) if call.name() == "person_of" => {
+            let ids = [Column::ActorId, Column::AnonymousId].map(|one| Some(one.name()));
+            call.args.iter().map(column).eq(ids).then_some(PERSON_ID)
+        }
         _ => None,
     }
 }

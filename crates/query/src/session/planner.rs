@@ -20,6 +20,7 @@ use crate::upstream::top_groups;
 const LARGE_NODES: usize = 1_000;
 /// The memory of one node of a plan, with the copies that the optimizer holds.
 const NODE_BYTES: usize = 512;
+const EAGER_ROWS: usize = 1_024;
 
 /// A physical plan and the context to run it in.
 pub(crate) struct Executable {
@@ -85,6 +86,14 @@ impl Planner {
         let options = state.config_mut().options_mut();
         options.execution.target_partitions = 1;
         options.optimizer.enable_topk_dynamic_filter_pushdown = false;
+        self.physical_in(&state, plan).await
+    }
+
+    /// A plan with small batches, for a reader that may stop after the first rows.
+    pub(crate) async fn eager(&self, plan: &LogicalPlan) -> Result<Executable> {
+        let mut state = self.state.clone();
+        let rows = state.config().batch_size().min(EAGER_ROWS);
+        state.config_mut().options_mut().execution.batch_size = ConfigNonZeroUsize::try_new(rows)?;
         self.physical_in(&state, plan).await
     }
 

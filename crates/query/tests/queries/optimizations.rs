@@ -35,6 +35,10 @@ fn case(optimization: Optimization) -> (Option<&'static str>, Sign) {
             "SELECT id FROM events ORDER BY timestamp DESC LIMIT 3",
             Sign::Plan("Search: newest first"),
         ),
+        Optimization::KeysFirst => (
+            "SELECT id FROM events WHERE person_id = 'user 7' ORDER BY id",
+            Sign::None,
+        ),
         Optimization::HotIds => (
             "SELECT id FROM events WHERE actor_id = 'user 7' ORDER BY id",
             Sign::None,

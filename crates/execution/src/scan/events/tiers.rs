@@ -3,7 +3,7 @@
 //!
 //! The choice is made before the scan's first row, because a result cannot be taken back.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -14,15 +14,15 @@ use tokio_util::task::AbortOnDropHandle;
 use watershed_lake::integrity::archived_below;
 use watershed_lake::storage::health;
 use watershed_lake::{Freshness, Lake, LakeError, View};
-use watershed_schema::{Seq, ShardId, TenantId};
+use watershed_schema::{Column, Seq, ShardId, TenantId};
 use watershed_supervision::boxed;
 
 use super::Events;
 use crate::hot::lake_changed;
-use crate::runtime::Scope;
+use crate::runtime::{self, Scope};
 use crate::scan::predicates::Predicates;
 use crate::scan::{hot, lake};
-use crate::{HotRange, HotTier, QueryError};
+use crate::{HotRange, HotTier, Optimization, QueryError};
 
 /// The wait for the lake before a query tries to do without it, and the same while it is failing.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -164,7 +164,19 @@ impl Events {
         let events = self.clone().with_lake().await?;
         let (filter, mut files) = (lake::file_filter(&self.tenant, predicates), Vec::new());
         for table in events.tables() {
-            let of_table = table.files(&filter).await?;
+            let mut of_table = table.files(&filter).await?;
+            if !predicates.persons.is_empty() && runtime::applies(Optimization::KeysFirst) {
+                // In a file without anonymous ids, the person is the actor.
+                let mut by_actor = filter.clone();
+                by_actor
+                    .ids
+                    .push((Column::ActorId, predicates.persons.clone()));
+                let found = table.files(&by_actor).await?;
+                let found = BTreeSet::from_iter(found.iter().map(|file| &file.path));
+                of_table.retain(|file| {
+                    !file.statistics.is_all_null(Column::AnonymousId) || found.contains(&file.path)
+                });
+            }
             if probes {
                 table.probe(&of_table).await?;
             }
