@@ -168,3 +168,20 @@ test("invalid requests name the field and the limit", async () => {
     assert.match((await response.json()).message, message);
   }
 });
+
+test("the newest persons have the figures and the total of the whole range", async () => {
+  const [tenant, now] = [{ "x-scope-orgid": "crowd" }, Date.now()];
+  const event = (n, ms) => ({
+    event_type: "track",
+    event_name: "Viewed",
+    actor_id: `u${n}`,
+    timestamp: new Date(now - ms).toISOString(),
+  });
+  const events = Array.from({ length: 150 }, (_, n) => [event(n, n * 10_000), event(n, 8e7)]);
+  await server.json("/v1/native", [...events.flat(), event("early", 8e7)], tenant);
+  const { persons, total } = await server.json("/v1/persons?since=1d", undefined, tenant);
+  assert.deepEqual(
+    [total, persons.map((one) => `${one.person_id} ${one.product_events}`)],
+    [151, Array.from({ length: 100 }, (_, n) => `u${n} 2`)],
+  );
+});

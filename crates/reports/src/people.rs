@@ -15,7 +15,7 @@ const WHO_BYTES_MAX: usize = 1_024;
 const ERRORS: &str = "count(*) FILTER (WHERE is_error) AS errors";
 
 /// The most recently seen persons.
-#[derive(Debug, Serialize, JsonSchema)]
+#[derive(Debug, Default, Serialize, JsonSchema)]
 pub struct Persons {
     /// Up to 100.
     persons: Vec<Person>,
@@ -35,9 +35,6 @@ struct Person {
     product_events: u64,
     /// The events with `is_error`.
     errors: u64,
-    #[serde(skip_serializing)]
-    #[schemars(skip)]
-    total: u64,
 }
 
 /// The figures of all events of a session.
@@ -69,6 +66,11 @@ struct Id {
     id: String,
 }
 
+#[derive(Deserialize)]
+struct Count {
+    n: u64,
+}
+
 impl Reader {
     async fn ids(&self, sql: String) -> Result<Vec<String>, QueryError> {
         let rows = self.select::<Id>(sql).await?;
@@ -82,8 +84,17 @@ impl Reader {
             let message = format!("has {} bytes, limit {WHO_BYTES_MAX}", who.len());
             return Err(QueryError::invalid("who", message));
         }
-        let (exact, mut events) = (literal(who), selection.condition(selection.from_us));
-        if !who.is_empty() {
+        let (exact, mut events, mut total) = (literal(who), "true".to_owned(), None);
+        let ids = if who.is_empty() {
+            events = selection.condition(selection.from_us);
+            let ids = self.newest_persons(selection).await?;
+            if ids.len() == LISTED_MAX {
+                let sql =
+                    format!("SELECT count(DISTINCT person_id) AS n FROM events WHERE {events}");
+                total = self.select::<Count>(sql).await?.pop();
+            }
+            ids
+        } else {
             let part = who
                 .replace('\\', r"\\")
                 .replace('%', r"\%")
@@ -95,21 +106,38 @@ impl Reader {
                    OR event_source = 'sentry' AND json_get(attributes, 'user.email') {has})
                  GROUP BY 1 ORDER BY person_id = {exact} DESC, max(timestamp) DESC LIMIT {LISTED_MAX}"
             );
-            events = match self.ids(sql).await? {
-                ids if ids.is_empty() => "false".to_owned(),
-                ids => format!("person_id IN ({})", list(ids.iter().map(String::as_str))),
-            };
+            self.ids(sql).await?
+        };
+        if ids.is_empty() {
+            return Ok(Persons::default());
         }
         let sql = format!(
-            "SELECT *, count(*) OVER () AS total FROM (
-               SELECT person_id, max(timestamp) AS last_seen, count(DISTINCT session_id) AS sessions,
-                 count(*) FILTER (WHERE is_product_event) AS product_events, {ERRORS}
-               FROM events WHERE {events} AND person_id IS NOT NULL GROUP BY 1)
-             ORDER BY person_id = {exact} DESC, last_seen DESC, person_id LIMIT {LISTED_MAX}"
+            "SELECT person_id, max(timestamp) AS last_seen, count(DISTINCT session_id) AS sessions,
+               count(*) FILTER (WHERE is_product_event) AS product_events, {ERRORS}
+             FROM events WHERE {events} AND person_id IN ({}) GROUP BY 1
+             ORDER BY person_id = {exact} DESC, last_seen DESC, person_id",
+            list(ids.iter().map(String::as_str))
         );
         let persons: Vec<Person> = self.select(sql).await?;
-        let total = persons.first().map_or(0, |first| first.total);
+        let total = total.map_or(persons.len() as u64, |total| total.n);
         Ok(Persons { persons, total })
+    }
+
+    /// Reads more of the range only while its end has too few.
+    async fn newest_persons(&self, selection: &Selection) -> Result<Vec<String>, QueryError> {
+        let (Selection { from_us, to_us, .. }, mut ids) = (selection, Vec::new());
+        for parts in [1_024, 32, 1] {
+            let sql = format!(
+                "SELECT person_id AS id FROM events WHERE {} AND person_id IS NOT NULL
+                 GROUP BY 1 ORDER BY max(timestamp) DESC, 1 LIMIT {LISTED_MAX}",
+                selection.condition(to_us - (to_us - from_us) / parts)
+            );
+            ids = self.ids(sql).await?;
+            if ids.len() == LISTED_MAX {
+                break;
+            }
+        }
+        Ok(ids)
     }
 
     /// The most recently active sessions that match the search as a whole.
