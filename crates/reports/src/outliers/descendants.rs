@@ -48,12 +48,13 @@ impl Reader {
         [inside, outside]: &[String; 2],
         times: &str,
     ) -> Result<([Sample; 2], Present), QueryError> {
+        // The left side of a join is held in memory, and with `IN` that would be all spans.
         let sql = format!(
             "SELECT trace_id AS _trace, span_id AS _span, parent_id AS _parent,
                CASE WHEN {inside} THEN '0' WHEN {outside} THEN '1' END AS _side, {},
                CASE WHEN octet_length(attributes) <= {ATTRIBUTES_BYTES_MAX} THEN attributes END AS attributes
-             FROM events WHERE event_type = 'trace' AND {times} AND trace_id IN (
-               SELECT trace_id FROM events WHERE event_type = 'trace' AND ({inside} OR {outside}))
+             FROM (SELECT DISTINCT trace_id AS _sampled FROM events WHERE event_type = 'trace' AND ({inside} OR {outside})) AS sampled
+               JOIN events ON trace_id = _sampled WHERE event_type = 'trace' AND {times}
              ORDER BY trace_id LIMIT {SPANS_MAX}",
             names(COLUMNS.into_iter())
         );
