@@ -104,13 +104,16 @@ impl Db {
 /// Nodes that share a new file may open it at the same moment. SQLite does not wait for the others here, whatever its busy
 /// timeout: <https://sqlite.org/c3ref/busy_handler.html>.
 fn begin_wal(connection: &Connection) -> Result<()> {
+    let switch = || connection.pragma_update(None, "journal_mode", "WAL");
+    repeated(ErrorCode::DatabaseBusy, switch)
+}
+
+/// Waits out an error that another process causes, and for which SQLite calls no busy handler.
+pub(crate) fn repeated<T>(code: ErrorCode, work: impl Fn() -> rusqlite::Result<T>) -> Result<T> {
     let end = Instant::now() + BUSY;
     loop {
-        match connection.pragma_update(None, "journal_mode", "WAL") {
-            Err(error)
-                if error.sqlite_error_code() == Some(ErrorCode::DatabaseBusy)
-                    && Instant::now() < end =>
-            {
+        match work() {
+            Err(error) if error.sqlite_error_code() == Some(code) && Instant::now() < end => {
                 std::thread::sleep(BUSY_AGAIN);
             }
             done => return done.map_err(|e| broken(&e)),

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use iceberg::Result;
 use rusqlite::config::DbConfig;
-use rusqlite::{Connection, OpenFlags};
+use rusqlite::{Connection, ErrorCode, OpenFlags};
 
-use crate::db::{all, broken, first, refuse_foreign};
+use crate::db::{all, first, refuse_foreign, repeated};
 
 /// Returns the current metadata location of each table in a namespace, by table name. A missing or
 /// empty file has no tables.
@@ -20,7 +20,13 @@ pub fn inspect(path: &Path, catalog: &str, namespace: &str) -> Result<BTreeMap<S
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(BTreeMap::new()),
         _ => {}
     }
-    let db = open_untouched(path).map_err(|error| broken(&error))?;
+    // While another node changes the index of the WAL, a reader that cannot write to it is refused.
+    let db = repeated(ErrorCode::ReadOnly, || {
+        let db = open_untouched(path)?;
+        db.execute_batch("BEGIN")?;
+        db.query_row("SELECT count(*) FROM sqlite_schema", [], |_| Ok(()))?;
+        Ok(db)
+    })?;
     refuse_foreign(&db)?;
     let exists = "SELECT 1 FROM sqlite_schema WHERE name = 'iceberg_tables'";
     if first(&db, exists, [], |_| Ok(()))?.is_none() {
