@@ -236,7 +236,7 @@ impl Header<'_> {
 
 fn named(word: &str, after: &[u8]) -> Option<&'static str> {
     match word {
-        // Logrus cuts names to four letters.
+        // The Go logger Logrus truncates levels to four characters.
         "TRAC" => Some("trace"),
         "DEBU" => Some("debug"),
         "FATA" | "PANI" => Some("fatal"),
