@@ -12,5 +12,6 @@ mod objects;
 mod quorum;
 mod removal;
 mod rolling;
+mod small_requests;
 mod starts;
 mod supervision;

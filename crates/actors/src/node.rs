@@ -139,6 +139,7 @@ impl Node {
             local: gateway.local.clone(),
             supervisor: supervisor.get_cell(),
             pulse: Pulse::start(),
+            commit_wait: settings.commit_wait,
         };
         let control = join(&opening, &gateway, founding).await?;
         control.announce_address(me, member);

@@ -24,6 +24,8 @@ pub struct Settings {
     pub threshold: Threshold,
     /// Requests that are decoded at a time, besides the first of each other sender.
     pub ingest_actors: usize,
+    /// Longest wait of a request for others that share its commit.
+    pub commit_wait: Duration,
     /// Minimum time for which archived events stay hot.
     pub hot_retention: Duration,
     /// Longest time between an event's commit and its data file.

@@ -3,6 +3,7 @@
 mod handle;
 pub(crate) mod local;
 pub(crate) mod opening;
+mod pace;
 pub(crate) mod peers;
 pub(crate) mod raft_store;
 pub mod recovery;

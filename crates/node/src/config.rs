@@ -134,6 +134,8 @@ pub struct Config {
     pub memory_budget: SizeSetting,
     /// Bytes of requests in flight; more is refused with `RESOURCE_EXHAUSTED`.
     pub budget: SizeSetting,
+    /// Longest time, up to 1s, for which a small write waits for others to share its commit. A lone sender never waits.
+    pub commit_wait: DurationSetting,
     /// Age at which archived events leave the hot tier. Whatever the value, they stay for the ten minutes in which retries are recognised, unless a deletion or a full disk removes them.
     pub hot_retention: DurationSetting,
     /// Without a lake: the time since their arrival after which events are deleted. `0s` keeps them.
@@ -245,6 +247,7 @@ impl Default for Config {
             high_volume_shrink_after: DurationSetting::from_secs(12 * 3_600),
             memory_budget: SizeSetting(0),
             budget: SizeSetting(64 << 20),
+            commit_wait: DurationSetting(Duration::from_millis(15)),
             hot_retention: DurationSetting::from_secs(300),
             hot_max_age: DurationSetting::from_secs(0),
             hot_max_size: SizeSetting(0),

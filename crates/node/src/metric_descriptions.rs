@@ -18,6 +18,8 @@ describe! {
     watershed_ack_seconds: histogram by signal;
     /// Points of `ALERTS` that were dropped, because earlier ones could not be stored.
     watershed_alert_points_dropped_total: counter;
+    /// Log entries with events that this node has proposed as a leader.
+    watershed_append_entries_total: counter;
     /// Bytes of committed events that wait for the lake.
     watershed_archive_backlog_bytes: gauge;
     /// The setting `archive_backlog`.
@@ -106,6 +108,8 @@ describe! {
     watershed_events_rejected_total: counter by signal;
     /// Files that were deleted with expired snapshots.
     watershed_expired_files_deleted_total: counter;
+    /// Messages with events that this node has sent to the leaders of shards.
+    watershed_forwards_total: counter;
     /// Size of the hot tier.
     watershed_hot_bytes: gauge by shard;
     /// Events in the hot tier.
@@ -163,6 +167,8 @@ describe! {
     watershed_query_disk_written_bytes_total: counter;
     /// Pages of the hot tier that queries read.
     watershed_query_pages_total: counter;
+    /// Rows of both tiers that queries decoded. Pages that are skipped by their bounds count too.
+    watershed_query_rows_decoded_total: counter;
     /// Shards that queries asked whether the hot tier has all matching events.
     watershed_query_shard_checks_total: counter;
     /// 1 if /readyz answers 200.
@@ -202,4 +208,6 @@ describe! {
     watershed_upkeep_failures_total: counter by job;
     /// Duration of lake maintenance jobs.
     watershed_upkeep_seconds: histogram by job;
+    /// This node has prepared the built-in views for the files that were settled before this Unix time.
+    watershed_views_prepared_timestamp_seconds: gauge;
 }

@@ -73,6 +73,7 @@ async fn swap_pointers(data_dir: &Path, tables: usize, each: usize) {
         high_volume: Vec::new(),
         threshold: Default::default(),
         ingest_actors: 1,
+        commit_wait: Duration::from_millis(15),
         hot_retention: Duration::ZERO,
         flush_interval: Duration::from_secs(60),
         archive_rows: 1,

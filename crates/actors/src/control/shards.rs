@@ -46,7 +46,7 @@ impl Shards {
         let handle = |shard| {
             let (local, peers) = (opening.local.clone(), Arc::clone(&opening.peers));
             let route = Route::new(GroupId::of_shard(shard), local, peers, control.watch());
-            ShardHandle::new(shard, route)
+            ShardHandle::new(shard, route, opening.commit_wait)
         };
         Self(Arc::new(Inner {
             control: control.clone(),

@@ -6,6 +6,7 @@ mod append;
 mod coverage;
 mod erasure;
 mod expiry;
+mod forward;
 mod left;
 mod mirror;
 mod stale;
@@ -34,6 +35,7 @@ use watershed_supervision::boxed;
 use self::append::KnownFences;
 use self::coverage::LakeChange;
 use self::erasure::Lease;
+use self::forward::Forwards;
 use self::mirror::Mirror;
 use crate::Method;
 use crate::shard::replica::dedupe::Dedupe;
@@ -50,6 +52,7 @@ pub struct ShardHandle {
     id: ShardId,
     /// Shared: every stream has a handle for each of its shards.
     route: Arc<Route>,
+    forwards: Arc<Forwards>,
     mirror: Arc<Mirror>,
     lease: Arc<Lease>,
     fences: Arc<KnownFences>,
@@ -63,10 +66,12 @@ impl std::fmt::Debug for ShardHandle {
 }
 
 impl ShardHandle {
-    pub(crate) fn new(id: ShardId, route: Route) -> Self {
+    pub(crate) fn new(id: ShardId, route: Route, commit_wait: Duration) -> Self {
+        let route = Arc::new(route);
         Self {
             id,
-            route: Arc::new(route),
+            forwards: Forwards::new(Arc::clone(&route), commit_wait),
+            route,
             mirror: Mirror::new(),
             lease: Arc::default(),
             fences: Arc::default(),

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use ractor::{Actor as _, ActorCell};
 use watershed_cluster::{
@@ -26,6 +27,7 @@ pub(crate) struct Opening {
     pub(crate) local: Local,
     pub(crate) supervisor: ActorCell,
     pub(crate) pulse: Pulse,
+    pub(crate) commit_wait: Duration,
 }
 
 impl Opening {
@@ -66,6 +68,7 @@ impl Opening {
         });
         let arguments = actor::ShardArguments {
             accepts_writes,
+            commit_wait: self.commit_wait,
             id,
             me: self.me,
             group: group.clone(),

@@ -59,6 +59,8 @@ pub enum Method {
     CatchUp = 65,
     /// Wait for the requests that the node is appending; the body is their tenant. Releases up to 0.1.3 refuse it.
     FinishAppends = 66,
+    /// Like `Append`, for several requests; [`watershed_schema::proto::PeerAppends`]. Releases up to 0.1.3 refuse it.
+    Appends = 67,
 }
 
 impl Method {
@@ -89,6 +91,7 @@ impl Method {
                 Self::Usage,
                 Self::CatchUp,
                 Self::FinishAppends,
+                Self::Appends,
             ])
             .find(|method| *method as u8 == number)
     }

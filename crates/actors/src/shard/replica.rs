@@ -6,6 +6,7 @@
 pub(crate) mod actor;
 mod ages;
 pub(crate) mod dedupe;
+mod entry;
 mod error;
 pub(crate) mod fences;
 mod horizon;
@@ -26,7 +27,7 @@ use watershed_schema::{EventBatch, Lsn, NodeId, Positions, Seq, ShardId, Term, p
 
 pub use error::{AppendError, ReadError};
 pub use types::{Appended, Erased, Page};
-pub(crate) use types::{Piece, StagedFiles};
+pub(crate) use types::{Piece, Pieces, StagedFiles};
 
 use self::actor::{Reply, ShardMessage};
 use self::machine::Committed;
@@ -236,11 +237,11 @@ impl Replica {
         }
     }
 
-    /// Appends if this node leads; returns when the events are committed.
+    /// Appends if this node leads; returns the result of each piece when all are committed.
     ///
     /// # Errors
     /// [`AppendError`]; only `Unknown` may have written something.
-    pub(crate) async fn append(&self, piece: Piece) -> Result<Appended, AppendError> {
+    pub(crate) async fn append(&self, pieces: Pieces) -> Result<Vec<Appended>, AppendError> {
         let shard = self.id;
         if let Some(reason) = self.storage.refusal() {
             return Err(AppendError::ArchiveBehind {
@@ -249,7 +250,7 @@ impl Replica {
                 retry_after: APPEND_DEADLINE,
             });
         }
-        if self.disk.is_full() || !self.storage.space().admit(piece.batch.body().len()) {
+        if self.disk.is_full() || !self.storage.space().admit(pieces.sizes().sum()) {
             return Err(AppendError::DiskFull {
                 shard,
                 retry_after: DISK_FULL_RETRY,
@@ -262,7 +263,7 @@ impl Replica {
                 retry_after: full.retry_after,
             });
         }
-        self.request(|reply| ShardMessage::Append(piece, reply))
+        self.request(|reply| ShardMessage::Append(pieces, reply))
             .await
     }
 
@@ -294,7 +295,7 @@ impl Replica {
     async fn request(
         &self,
         message: impl FnOnce(Reply) -> ShardMessage,
-    ) -> Result<Appended, AppendError> {
+    ) -> Result<Vec<Appended>, AppendError> {
         let shard = self.id;
         let unknown = |reason: &str| {
             Err(AppendError::Unknown {

@@ -2,3 +2,4 @@
 
 mod maintenance;
 mod node;
+mod small_requests;

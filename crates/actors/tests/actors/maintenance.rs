@@ -42,6 +42,7 @@ async fn start(dir: &Path, lake: Lake, maintenance: Maintenance) -> Node {
         high_volume: Vec::new(),
         threshold: Default::default(),
         ingest_actors: 1,
+        commit_wait: Duration::from_millis(15),
         hot_retention: Duration::from_secs(300),
         flush_interval: Duration::from_millis(10),
         archive_rows: 1_000,

@@ -24,7 +24,7 @@ fn course(node: &Node, cursors: &[Cursor]) -> Course {
     }
 }
 
-fn settings(dir: &Path) -> Settings {
+pub(crate) fn settings(dir: &Path) -> Settings {
     Settings {
         data_dir: dir.join("shards"),
         storage: watershed_actors::Storage::default(),
@@ -32,6 +32,7 @@ fn settings(dir: &Path) -> Settings {
         high_volume: vec![tenant("big")],
         threshold: Default::default(),
         ingest_actors: 2,
+        commit_wait: Duration::from_millis(15),
         hot_retention: Duration::from_secs(300),
         flush_interval: Duration::from_secs(3600),
         archive_rows: 1_000,
@@ -41,7 +42,7 @@ fn settings(dir: &Path) -> Settings {
     }
 }
 
-fn batch(owner: &str, ids: std::ops::Range<u64>) -> EventBatch {
+pub(crate) fn batch(owner: &str, ids: std::ops::Range<u64>) -> EventBatch {
     let mut builder = BatchBuilder::new(tenant(owner), 1024);
     for id in ids {
         builder.row(None, |row| {
@@ -79,13 +80,13 @@ async fn start(dir: &Path) -> Node {
     .expect("starts")
 }
 
-async fn append(node: &Node, batch: EventBatch) -> (u64, u64) {
+pub(crate) async fn append(node: &Node, batch: EventBatch) -> (u64, u64) {
     let permit = node.budget().admit(batch.body().len()).expect("fits");
     let appended = node.append(batch, permit).await.expect("commits");
     (appended.events, appended.duplicates)
 }
 
-async fn hot_ids(node: &Node, owner: &str) -> Vec<String> {
+pub(crate) async fn hot_ids(node: &Node, owner: &str) -> Vec<String> {
     let mut ids = Vec::new();
     for shard in node.shards() {
         let mut request = ScanRequest {

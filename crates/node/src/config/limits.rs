@@ -137,6 +137,9 @@ impl Config {
                 "must be at least 16MiB, or 0B for half of the memory limit",
             );
         }
+        if self.commit_wait.0.as_millis() > 1_000 {
+            return range("commit_wait", "must be at most 1s");
+        }
         self.limits.bounds(Settings::default())?;
         self.connections.check()?;
         self.http.check()

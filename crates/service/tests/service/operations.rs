@@ -30,6 +30,7 @@ async fn start(dir: &std::path::Path) -> Service {
         high_volume: Vec::new(),
         threshold: Default::default(),
         ingest_actors: 1,
+        commit_wait: Duration::from_millis(15),
         hot_retention: Duration::from_mins(5),
         flush_interval: Duration::from_hours(1),
         archive_rows: 1_000,

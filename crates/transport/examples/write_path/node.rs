@@ -30,6 +30,7 @@ fn settings(folder: &Path) -> Settings {
         high_volume: Vec::new(),
         threshold: Default::default(),
         ingest_actors: std::thread::available_parallelism().map_or(1, usize::from),
+        commit_wait: Duration::from_millis(15),
         hot_retention: Duration::from_secs(300),
         flush_interval: Duration::from_secs(60),
         archive_rows: 32_768,

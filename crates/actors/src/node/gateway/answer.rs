@@ -9,8 +9,8 @@ use watershed_cluster::{Accepted, Group, RaftCall, Refusal};
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::peer_refusal::Reason;
 use watershed_schema::proto::{
-    JoinNode, PeerAnswer, PeerAppend, PeerFence, PeerMaintenance, PeerMerge, PeerPositions,
-    PeerPropose, PeerRefusal, PeerScan, PeerTail, PeerTransfer, PeerVoters,
+    JoinNode, PeerAnswer, PeerAppend, PeerAppends, PeerFence, PeerMaintenance, PeerMerge,
+    PeerPositions, PeerPropose, PeerRefusal, PeerScan, PeerTail, PeerTransfer, PeerVoters,
 };
 use watershed_schema::{EntryKind, EventBatch, GroupId, NodeId, Seq, TenantId};
 use watershed_supervision::boxed;
@@ -22,7 +22,7 @@ use super::refusal::{
 };
 use crate::archiver::ArchiverHandle;
 use crate::control::{members, status};
-use crate::shard::replica::{Piece, Replica};
+use crate::shard::replica::{Pieces, Replica};
 use crate::shard::wire;
 use crate::{GatewayError, Method};
 
@@ -70,7 +70,7 @@ impl Gateway {
 
     async fn dispatch(&self, method: Method, group: GroupId, body: Bytes) -> PeerAnswer {
         let done = match method {
-            Method::Append => self.append(group, body).await,
+            Method::Append | Method::Appends => self.append(method, group, body).await,
             Method::Fence => self.fence(group, body).await,
             Method::ReadIndex => self.read_index(group).await,
             Method::Propose => self.propose(group, body).await,
@@ -166,23 +166,42 @@ impl Gateway {
             .ok_or_else(|| absent(id))
     }
 
-    async fn append(&self, group: GroupId, body: Bytes) -> Result<PeerAnswer, PeerRefusal> {
+    async fn append(
+        &self,
+        method: Method,
+        group: GroupId,
+        body: Bytes,
+    ) -> Result<PeerAnswer, PeerRefusal> {
         let replica = self.leading(group)?;
         let permit = self
             .local
             .budget()
             .admit(body.len())
             .map_err(|full| busy(full.to_string(), full.retry_after))?;
-        let PeerAppend { batch, generation } = PeerAppend::decode(body).map_err(invalid)?;
-        let piece = Piece {
-            batch: Arc::new(EventBatch::open(&batch.unwrap_or_default()).map_err(invalid)?),
+        let PeerAppends {
+            batches,
+            generation,
+        } = if method == Method::Appends {
+            PeerAppends::decode(body).map_err(invalid)?
+        } else {
+            let PeerAppend { batch, generation } = PeerAppend::decode(body).map_err(invalid)?;
+            let batches = vec![batch.unwrap_or_default()];
+            PeerAppends {
+                batches,
+                generation,
+            }
+        };
+        let open = |sealed| EventBatch::open(sealed).map(Arc::new).map_err(invalid);
+        let pieces = Pieces {
+            batches: batches.iter().map(open).collect::<Result<_, _>>()?,
             generation,
             permit: Arc::new(permit),
         };
-        let appended = replica.append(piece).await.map_err(of_append)?;
+        let appended = replica.append(pieces).await.map_err(of_append)?;
         Ok(PeerAnswer {
-            events: appended.events,
-            duplicates: appended.duplicates,
+            events: appended.iter().map(|one| one.events).sum(),
+            duplicates: appended.iter().map(|one| one.duplicates).sum(),
+            duplicates_of_each: appended.iter().map(|one| one.duplicates).collect(),
             ..PeerAnswer::default()
         })
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use prost::Message as _;
-use watershed_cluster::Role;
+use watershed_cluster::{FORWARDS_REVISION, Role};
 use watershed_schema::proto::peer_refusal::Reason;
 use watershed_schema::proto::{PeerAppend, PeerFence, PeerFenced};
 use watershed_schema::{NodeId, Seq};
@@ -14,6 +14,7 @@ use watershed_supervision::boxed;
 
 use super::ShardHandle;
 use crate::Method;
+use crate::shard::pace::SMALL_BYTES_MAX;
 use crate::shard::replica::fences::Fences;
 use crate::shard::replica::{APPEND_DEADLINE, AppendError, Appended, Piece, ReadError, Replica};
 use crate::shard::route::RequestError;
@@ -43,8 +44,15 @@ impl ShardHandle {
         left: Duration,
     ) -> Result<Appended, AppendError> {
         if leader == self.route().me {
-            return self.local()?.append(piece).await;
+            return Ok(self.local()?.append(piece.into()).await?[0]);
         }
+        if piece.batch.body().len() <= SMALL_BYTES_MAX
+            && self.route().view().minimum.revision >= FORWARDS_REVISION
+        {
+            let appended = self.forwards.append(leader, piece, left).await;
+            return appended.map_err(|error| self.not_appended(error));
+        }
+        metrics::counter!("watershed_forwards_total").increment(1);
         let append = PeerAppend {
             batch: Some(piece.batch.seal()),
             generation: piece.generation,

@@ -2,12 +2,13 @@
 //!
 //! One entry in flight makes the order plain: when it is answered, everything before it is committed.
 //!
-//! Appends that arrive meanwhile are joined into the next entry (group commit). Retries are recognised
-//! against applied ids only, so after a failed proposal the actor confirms its leadership first.
+//! Appends that arrive meanwhile are joined into the next entry (group commit), which is
+//! [paced](crate::shard::pace). Retries are recognised against applied ids only, so after a failed
+//! proposal the actor confirms its leadership first.
 //! [Fences](super::fences) take the same path, so that no append is checked before one and logged after it.
 
-use std::collections::HashSet;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -17,17 +18,19 @@ use watershed_schema::limits::ENTRY_COALESCED_BYTES_MAX;
 use watershed_schema::{EntryKind, NodeId, ShardId, Term, proto};
 use watershed_supervision::essential;
 
-use super::dedupe::{Dedupe, tick_interval};
+use super::dedupe::tick_interval;
+use super::entry::Entry;
 use super::error::AppendError;
-use super::machine::{Committed, Hashed, hashed};
-use super::types::{Appended, Piece};
+use super::machine::Committed;
+use super::types::{Appended, Pieces};
 use crate::Permit;
+use crate::shard::pace::{Pace, is_full};
 
-pub(crate) type Reply = RpcReplyPort<Result<Appended, AppendError>>;
+pub(crate) type Reply = RpcReplyPort<Result<Vec<Appended>, AppendError>>;
 
 pub(crate) enum ShardMessage {
     /// Events to commit.
-    Append(Piece, Reply),
+    Append(Pieces, Reply),
     /// Answered when the log has a fence of this generation or a later one.
     Fence(u64, Reply),
     /// Leadership was confirmed: everything older than this term is applied.
@@ -38,6 +41,8 @@ pub(crate) enum ShardMessage {
     NotReady,
     /// A part of the deduplication window has passed.
     Tick,
+    /// The wait for more requests may be over.
+    Waited,
     /// The entry in flight came to an end.
     Proposed {
         waiting: Vec<Waiting>,
@@ -49,7 +54,7 @@ impl ractor::Message for ShardMessage {}
 
 /// A request that waits for the entry in flight.
 pub(crate) struct Waiting {
-    appended: Appended,
+    appended: Vec<Appended>,
     reply: Reply,
     _permit: Option<Arc<Permit>>,
 }
@@ -72,7 +77,10 @@ pub(crate) struct ShardState {
     /// The last in which leadership was confirmed. In a later one, what is applied here may lack what others committed
     /// between: a retry of that would not be recognised.
     term: Term,
-    pending: Vec<(Piece, Reply)>,
+    pending: Vec<(Pieces, Reply)>,
+    pace: Pace,
+    /// Whether [`ShardMessage::Waited`] will come, which is never after the end of a later wait.
+    has_timer: bool,
     fences: Vec<(u64, Reply)>,
     accepts_writes: Box<dyn Fn() -> bool + Send + Sync>,
     /// The term in which this node led and accepted writes at the last tick, if it did.
@@ -84,6 +92,7 @@ pub(crate) struct ShardArguments {
     pub(crate) me: NodeId,
     pub(crate) group: Group,
     pub(crate) committed: Arc<Committed>,
+    pub(crate) commit_wait: Duration,
     pub(crate) accepts_writes: Box<dyn Fn() -> bool + Send + Sync>,
 }
 
@@ -103,6 +112,7 @@ impl Actor for ShardActor {
             group,
             committed,
             accepts_writes,
+            commit_wait,
         } = arguments;
         let state = ShardState {
             id,
@@ -112,6 +122,8 @@ impl Actor for ShardActor {
             phase: Phase::Confirming,
             term: Term(0),
             pending: Vec::new(),
+            pace: Pace::new(commit_wait),
+            has_timer: false,
             fences: Vec::new(),
             accepts_writes,
             served_in: None,
@@ -144,6 +156,7 @@ impl Actor for ShardActor {
                 state.confirm(myself.clone());
             }
             ShardMessage::Tick => state.tick(&myself),
+            ShardMessage::Waited => state.has_timer = false,
             ShardMessage::Proposed { waiting, result } => state.answer(waiting, result, &myself),
         }
         state.propose_next(myself);
@@ -175,7 +188,7 @@ impl ShardState {
                 ShardMessage::NotReady
             };
             if !confirmed {
-                tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+                tokio::time::sleep(Duration::from_millis(50)).await;
             }
             drop(myself.cast(message));
         }));
@@ -225,20 +238,18 @@ impl ShardState {
         if self.phase == Phase::Idle {
             self.fence(&myself);
         }
-        while self.phase == Phase::Idle && !self.pending.is_empty() {
-            let (batches, mut waiting) = self.take_entry();
+        while self.phase == Phase::Idle && !self.pending.is_empty() && !self.waits(&myself) {
+            let (entry, mut waiting) = self.take_entry();
             if acknowledges_early() {
                 acknowledge(std::mem::take(&mut waiting));
             }
-            if batches.is_empty() {
-                acknowledge(waiting);
+            if entry.is_empty() {
+                self.end_round(waiting);
             } else {
+                metrics::counter!("watershed_append_entries_total").increment(1);
                 let committed = Arc::clone(&self.committed);
                 let payload = move || {
-                    let append = proto::LogAppend {
-                        batches: batches.iter().map(|(batch, _)| batch.seal()).collect(),
-                    };
-                    let payload = Bytes::from(append.encode_to_vec());
+                    let (payload, batches) = entry.seal();
                     committed.remember(payload.clone(), batches);
                     payload
                 };
@@ -251,7 +262,7 @@ impl ShardState {
     fn fence(&mut self, myself: &ActorRef<ShardMessage>) {
         let positions = self.committed.state().positions;
         let (shard, generation) = (self.id, positions.generation());
-        let is_outdated = |(piece, _): &mut (Piece, Reply)| piece.generation < generation;
+        let is_outdated = |(piece, _): &mut (Pieces, Reply)| piece.generation < generation;
         for (_, reply) in self.pending.extract_if(.., is_outdated) {
             drop(reply.send(Err(AppendError::Rerouted { shard, generation })));
         }
@@ -260,7 +271,7 @@ impl ShardState {
             .chain(self.fences.iter().map(|(wanted, _)| *wanted))
             .max();
         let waiting = self.fences.drain(..).map(|(_, reply)| Waiting {
-            appended: Appended::default(),
+            appended: Vec::new(),
             reply,
             _permit: None,
         });
@@ -279,38 +290,53 @@ impl ShardState {
     }
 
     /// The next entry: waiting batches without what is committed already, up to the entry's size.
-    fn take_entry(&mut self) -> (Vec<Hashed>, Vec<Waiting>) {
-        let (mut batches, mut waiting, mut mine) = (Vec::new(), Vec::new(), HashSet::new());
-        let taken = self.fitting();
+    fn take_entry(&mut self) -> (Entry, Vec<Waiting>) {
+        let (mut entry, taken) = (Entry::default(), self.fitting());
         let state = self.committed.state();
-        for (Piece { batch, permit, .. }, reply) in self.pending.drain(..taken) {
-            let (batch, ids) = hashed(batch);
-            let new =
-                |index: &usize| is_new(&state.dedupe, ids[*index]) && mine.insert(ids[*index]);
-            let fresh: Vec<usize> = (0..ids.len()).filter(new).collect();
-            let appended = Appended {
-                events: fresh.len() as u64,
-                duplicates: (ids.len() - fresh.len()) as u64,
-            };
-            waiting.push(Waiting {
-                appended,
+        let waiting = self.pending.drain(..taken).map(|(pieces, reply)| {
+            let add = |batch| entry.add(batch, &state.dedupe);
+            Waiting {
+                appended: pieces.batches.into_iter().map(add).collect(),
                 reply,
-                _permit: Some(permit),
-            });
-            if fresh.len() == ids.len() {
-                batches.push((batch, ids));
-            } else if let Some(rest) = batch.select(&fresh) {
-                batches.push(hashed(Arc::new(rest)));
+                _permit: Some(pieces.permit),
             }
+        });
+        let waiting = waiting.collect();
+        (entry, waiting)
+    }
+
+    /// The bytes of each request that waits.
+    fn sizes(&self) -> impl Iterator<Item = usize> {
+        self.pending.iter().flat_map(|(pieces, _)| pieces.sizes())
+    }
+
+    /// Whether the next entry waits for more requests. A timer ends that.
+    fn waits(&mut self, myself: &ActorRef<ShardMessage>) -> bool {
+        if is_full(self.sizes()) {
+            return false;
         }
-        (batches, waiting)
+        let Some(wait) = self.pace.wait(Instant::now(), self.sizes().count()) else {
+            return false;
+        };
+        if !std::mem::replace(&mut self.has_timer, true) {
+            drop(myself.send_after(wait, || ShardMessage::Waited));
+        }
+        true
+    }
+
+    /// Acknowledges the requests of an entry that is committed, or that had no new event.
+    fn end_round(&mut self, waiting: Vec<Waiting>) {
+        let answered: usize = waiting.iter().map(|one| one.appended.len()).sum();
+        let open = answered + self.sizes().count();
+        self.pace.end(Instant::now(), open);
+        acknowledge(waiting);
     }
 
     /// The number of waiting batches that fit into one entry; at least one.
     fn fitting(&self) -> usize {
         let mut bytes = 0;
-        let fits = |(piece, _): &&(Piece, Reply)| {
-            bytes += piece.batch.body().len();
+        let fits = |(piece, _): &&(Pieces, Reply)| {
+            bytes += piece.sizes().sum::<usize>();
             bytes <= ENTRY_COALESCED_BYTES_MAX
         };
         self.pending.iter().take_while(fits).count().max(1)
@@ -341,7 +367,7 @@ impl ShardState {
         match result {
             Ok(()) => {
                 self.phase = Phase::Idle;
-                acknowledge(waiting);
+                self.end_round(waiting);
             }
             Err(error) => {
                 self.phase = Phase::Confirming;
@@ -362,12 +388,6 @@ impl ShardState {
             }
         }
     }
-}
-
-/// Whether an id was not seen in what is applied.
-fn is_new(dedupe: &Dedupe, id: u128) -> bool {
-    watershed_supervision::fail_point!("shard::skip_dedupe", |_| true);
-    !dedupe.contains(id)
 }
 
 /// `chaos` breaks the promise on purpose, to see its checker find it.

@@ -252,7 +252,7 @@ impl Dedupe {
             keys: keys.into_flattened().into(),
             owners: owners.into(),
             ticks: ticks.map(|(_, end)| end.0).collect(),
-            fences: Vec::new(),
+            ..RecentIds::default()
         }
     }
 

@@ -36,6 +36,30 @@ pub(crate) struct Piece {
     pub(crate) permit: Arc<Permit>,
 }
 
+/// The pieces of several requests, which are committed in one entry.
+pub(crate) struct Pieces {
+    pub(crate) batches: Vec<Arc<EventBatch>>,
+    pub(crate) generation: u64,
+    pub(crate) permit: Arc<Permit>,
+}
+
+impl Pieces {
+    /// The bytes of each.
+    pub(crate) fn sizes(&self) -> impl Iterator<Item = usize> {
+        self.batches.iter().map(|batch| batch.body().len())
+    }
+}
+
+impl From<Piece> for Pieces {
+    fn from(piece: Piece) -> Self {
+        Self {
+            batches: vec![piece.batch],
+            generation: piece.generation,
+            permit: piece.permit,
+        }
+    }
+}
+
 /// Committed events, in order.
 #[derive(Clone, Debug)]
 pub struct Page {
