@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use watershed_actors::{Membership, Node, Settings};
-use watershed_hot::Store;
-use watershed_schema::{EntryKind, Lsn};
+use watershed_hot::{ScanRequest, Store};
+use watershed_schema::{EntryKind, Lsn, Seq};
 
 use crate::node::{append, batch, hot_ids, settings};
 
@@ -32,7 +32,7 @@ async fn lone_sender_does_not_wait() {
 }
 
 #[tokio::test]
-async fn eight_senders_share_each_commit() {
+async fn eight_senders_share_each_commit_and_batch() {
     let dir = tempfile::tempdir().unwrap();
     let node = start_patient(dir.path()).await;
     append(&node, batch("a", 1_000..1_001)).await;
@@ -44,6 +44,12 @@ async fn eight_senders_share_each_commit() {
     };
     join_all((0..8).map(send)).await;
     assert_eq!(hot_ids(&node, "a").await.len(), 82);
+    let mut rows = Vec::new();
+    for shard in node.shards() {
+        let heads = shard.heads(ScanRequest::from(Seq::FIRST)).await.unwrap();
+        rows.extend(heads.iter().map(|(_, header)| header.rows));
+    }
+    assert_eq!(rows, [&[1, 1][..], &[8; 10]].concat());
     node.stop().await;
     let appends = |shard| {
         let file = dir.path().join(format!("shards/shard-{shard}.db"));

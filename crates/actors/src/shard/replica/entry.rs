@@ -1,6 +1,9 @@
 //! The next entry of a shard's log: the new events of the requests that wait.
+//!
+//! A tenant's small requests become one batch, which is compressed, stored and read as one. Each was
+//! decoded and checked alone.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,10 +13,17 @@ use watershed_schema::{EventBatch, proto};
 use super::dedupe::Dedupe;
 use super::machine::{Hashed, hashed};
 use super::types::Appended;
+use crate::shard::pace::SMALL_BYTES_MAX;
+
+/// The new events of a request.
+struct Part {
+    batch: Arc<EventBatch>,
+    ids: Vec<u128>,
+}
 
 #[derive(Default)]
 pub(super) struct Entry {
-    parts: Vec<Hashed>,
+    parts: Vec<Part>,
     ids: HashSet<u128>,
 }
 
@@ -28,11 +38,12 @@ impl Entry {
             events: fresh.len() as u64,
             duplicates: (ids.len() - fresh.len()) as u64,
         };
-        if fresh.len() == ids.len() {
-            self.parts.push((batch, ids));
-        } else if let Some(rest) = batch.select(&fresh) {
-            self.parts.push(hashed(Arc::new(rest)));
-        }
+        let new = match appended.duplicates {
+            0 => Some((batch, ids)),
+            _ => batch.select(&fresh).map(Arc::new).map(hashed),
+        };
+        self.parts
+            .extend(new.map(|(batch, ids)| Part { batch, ids }));
         appended
     }
 
@@ -42,16 +53,117 @@ impl Entry {
 
     /// The payload, and the batches in it.
     pub(super) fn seal(self) -> (Bytes, Vec<Hashed>) {
-        let batches = self.parts;
-        let append = proto::LogAppend {
-            batches: batches.iter().map(|(batch, _)| batch.seal()).collect(),
-        };
+        let (mut append, mut batches) = (proto::LogAppend::default(), Vec::new());
+        for group in groups(self.parts) {
+            for part in join(&group).map_or(group, |joined| vec![joined]) {
+                append.batches.push(part.batch.seal());
+                batches.push((part.batch, part.ids));
+            }
+        }
         (append.encode_to_vec().into(), batches)
     }
+}
+
+/// Each large part alone, and a tenant's small ones between them together. A tenant's order stays.
+fn groups(parts: Vec<Part>) -> Vec<Vec<Part>> {
+    let (mut groups, mut open) = (Vec::<Vec<_>>::new(), BTreeMap::<_, usize>::new());
+    for part in parts {
+        let tenant = part.batch.tenant();
+        if part.batch.body().len() > SMALL_BYTES_MAX {
+            open.remove(tenant);
+            groups.push(vec![part]);
+        } else if let Some(&at) = open.get(tenant) {
+            groups[at].push(part);
+        } else {
+            open.insert(tenant.clone(), groups.len());
+            groups.push(vec![part]);
+        }
+    }
+    groups
+}
+
+/// Several parts as one, if that is a valid batch of the same events.
+fn join(parts: &[Part]) -> Option<Part> {
+    let [first, _, ..] = parts else { return None };
+    let rows = Vec::from_iter(0..parts.iter().map(|part| part.ids.len()).max()?);
+    let whole = parts
+        .iter()
+        .map(|part| (&*part.batch, &rows[..part.ids.len()]));
+    let body = EventBatch::join(&Vec::from_iter(whole));
+    let joined = EventBatch::decode(first.batch.tenant().clone(), body).ok()?;
+    let (batch, ids) = hashed(Arc::new(joined));
+    let is_same = ids.iter().eq(parts.iter().flat_map(|part| &part.ids));
+    is_same.then_some(Part { batch, ids })
 }
 
 /// Whether an id was not seen in what is applied.
 fn is_new(dedupe: &Dedupe, id: u128) -> bool {
     watershed_supervision::fail_point!("shard::skip_dedupe", |_| true);
     !dedupe.contains(id)
+}
+
+#[cfg(test)]
+mod tests {
+    use watershed_schema::{BatchBuilder, Column, TenantId};
+
+    use super::*;
+
+    /// One event for each letter. The shared part names the request, and `!` lacks its type.
+    fn request(tenant: &str, ids: &str, bytes: usize) -> Arc<EventBatch> {
+        let mut batch = BatchBuilder::new(TenantId::new(tenant).unwrap(), 0);
+        let shared = batch.shared(|row| row.str(Column::BatchId, ids));
+        for id in ids.chars() {
+            batch.row(Some(shared), |row| {
+                row.str(Column::Id, &id.to_string());
+                if id != '!' {
+                    row.str(Column::EventType, "log");
+                }
+                row.str(Column::EventName, &"n".repeat(bytes));
+                row.int(Column::Timestamp, 1);
+            });
+        }
+        Arc::new(batch.finish().unwrap())
+    }
+
+    /// The duplicates of each request, and each batch of the payload as `tenant id/request …`.
+    fn logged(requests: &[(&str, &str, usize)]) -> (Vec<u64>, Vec<String>) {
+        let (mut entry, mut duplicates) = (Entry::default(), Vec::new());
+        for (tenant, ids, bytes) in requests {
+            let added = entry.add(request(tenant, ids, *bytes), &Dedupe::default());
+            duplicates.push(added.duplicates);
+        }
+        let append = proto::LogAppend::decode(entry.seal().0).unwrap();
+        let describe = |sealed| {
+            let batch = EventBatch::open(sealed).unwrap();
+            batch.rows().fold(batch.tenant().to_string(), |text, row| {
+                let of = |column| row.get(column).unwrap().unwrap().as_str().unwrap();
+                format!("{text} {}/{}", of(Column::Id), of(Column::BatchId))
+            })
+        };
+        (duplicates, append.batches.iter().map(describe).collect())
+    }
+
+    #[test]
+    fn small_requests_are_joined_by_tenant_and_in_order() {
+        let (duplicates, batches) = logged(&[
+            ("x", "a", 1),
+            ("y", "a", 1),
+            ("x", "bac", 1),
+            ("x", "d", SMALL_BYTES_MAX),
+            ("x", "e", 1),
+            ("y", "a", 1),
+            ("y", "b", 1),
+        ]);
+        assert_eq!(duplicates, [0, 0, 1, 0, 0, 1, 0]);
+        assert_eq!(
+            batches,
+            ["x a/a b/bac c/bac", "y a/a b/b", "x d/d", "x e/e"]
+        );
+    }
+
+    #[test]
+    fn invalid_batch_is_not_joined() {
+        let (_, batches) = logged(&[("x", "a", 1), ("x", "!", 1)]);
+        assert_eq!(batches, ["x a/a", "x !/!"]);
+    }
 }
