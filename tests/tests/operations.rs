@@ -1,6 +1,7 @@
 //! Operating a cluster: sick nodes, start and stop, removal, loss of quorum, upgrades, alerts.
 
 mod alerts;
+mod busy_shard;
 mod catalog;
 mod disaster;
 mod fleet;

@@ -13,6 +13,15 @@ pub trait StateMachine: Send + Sync + 'static {
     /// When this release cannot apply the entry; the replica stops.
     fn apply(&mut self, lsn: Lsn, kind: EntryKind, payload: &Bytes) -> io::Result<Bytes>;
 
+    /// Applies some of the committed entries `[from, last)` without their payloads, and returns the entry
+    /// that [`Self::apply`] must get next. `None` if it needs all payloads from `from` on.
+    ///
+    /// # Errors
+    /// When the log cannot be read; the replica stops.
+    fn skim(&mut self, _from: Lsn, _last: Lsn) -> io::Result<Option<Lsn>> {
+        Ok(None)
+    }
+
     /// The state as it was behind the entry `at`: all that must outlive a purge of the log up to there.
     /// Later entries MUST NOT be included; they are applied again. `at` never decreases.
     ///

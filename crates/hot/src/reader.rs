@@ -101,7 +101,7 @@ fn checked(row: &Row<'_>) -> Result<LogRecord, HotError> {
     })
 }
 
-const HEADS: &str =
+pub(crate) const HEADS: &str =
     "SELECT lsn, first_seq, rows, head FROM heads WHERE lsn >= ?1 AND rows > 0 ORDER BY lsn";
 const PAYLOAD: &str = "SELECT lsn, term, kind, crc, payload FROM log WHERE lsn = ?1";
 
@@ -179,7 +179,7 @@ pub(crate) fn heads(
 }
 
 /// Decodes a row of `HEADS`: entry, first event, exclusive end, headers.
-fn entry(row: &Row<'_>) -> Result<(Lsn, Seq, Seq, Vec<BatchHeader>), HotError> {
+pub(crate) fn entry(row: &Row<'_>) -> Result<(Lsn, Seq, Seq, Vec<BatchHeader>), HotError> {
     let lsn = Lsn(row.get::<_, i64>(0)?.cast_unsigned());
     let first = first_of(row)?;
     let end = Seq(first.0 + row.get::<_, i64>(2)?.cast_unsigned());

@@ -8,12 +8,12 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use rusqlite::{Connection, ErrorCode};
 use watershed_schema::proto::BatchHeader;
-use watershed_schema::{LogRecord, Lsn, Seq};
+use watershed_schema::{LogRecord, Lsn, Seq, Term};
 
 use crate::file::Files;
 use crate::space::Space;
 use crate::writer::{Base, Done, Queue, Write};
-use crate::{HotError, meta, reader, writer};
+use crate::{HotError, Outline, meta, outline, reader, writer};
 
 /// "WSHD": marks the file as ours.
 const APPLICATION_ID: i32 = 0x5753_4844;
@@ -184,11 +184,27 @@ impl Store {
         self.read(|connection| reader::records(connection, from, to_exclusive, bytes_max))
     }
 
+    /// Some consecutive appends from the entry `from` on, whose events are all before `end`.
+    ///
+    /// # Errors
+    /// [`HotError::Corrupt`] for a wrong checksum.
+    pub fn outlines(&self, from: Lsn, end: Seq) -> Result<Vec<Outline>, HotError> {
+        self.read(|connection| outline::outlines(connection, from, end))
+    }
+
+    /// The exclusive end and the term of some appends of one term with which `[from, to)` begins.
+    ///
+    /// # Errors
+    /// When the file cannot be read.
+    pub fn run_of_appends(&self, from: Lsn, to: Lsn) -> Result<Option<(Lsn, Term)>, HotError> {
+        self.read(|connection| outline::run_of_appends(connection, from, to))
+    }
+
     /// Position of the last entry.
     ///
     /// # Errors
     /// When the file cannot be read.
-    pub fn last(&self) -> Result<Option<(Lsn, watershed_schema::Term)>, HotError> {
+    pub fn last(&self) -> Result<Option<(Lsn, Term)>, HotError> {
         self.read(reader::last)
     }
 

@@ -160,6 +160,14 @@ impl Node {
         process.peak_memory_mib().expect("it is running")
     }
 
+    /// The bytes that it has read from files since the last start.
+    pub(crate) fn read_bytes(&self) -> u64 {
+        let pid = self.process.as_ref().expect("it was started").pid();
+        let counts = fs::read_to_string(format!("/proc/{pid}/io")).expect("it is running");
+        let read = counts.split_whitespace().nth(1);
+        read.and_then(|bytes| bytes.parse().ok()).expect("rchar")
+    }
+
     pub(crate) fn signal(&self, name: &str) {
         let process = self.process.as_ref().expect("it was started");
         process.signal(name).expect("sent");

@@ -173,6 +173,10 @@ impl ReplicaStore for GroupStore {
             .map_err(io::Error::other)
     }
 
+    fn run_of_appends(&self, from: Lsn, to: Lsn) -> io::Result<Option<(Lsn, Term)>> {
+        (self.0.store.run_of_appends(from, to)).map_err(io::Error::other)
+    }
+
     fn last(&self) -> io::Result<Option<(Lsn, Term)>> {
         self.0.store.last().map_err(io::Error::other)
     }

@@ -163,7 +163,15 @@ impl RaftLogReader<Types> for Log {
     ) -> io::Result<Vec<LogEntry>> {
         let ((mut from, to), mut entries) = (bounds(&range), Vec::new());
         while from < to {
-            let piece = self.read(from, to, PIECE_BYTES)?;
+            // Terms are taken from single entries, so those are read with their checksums.
+            if to - from > 1
+                && let Some((end, term)) = self.store.run_of_appends(Lsn(from), Lsn(to))?
+            {
+                entries.extend((from..end.0).map(|lsn| unread(position(Lsn(lsn), term))));
+                from = end.0;
+                continue;
+            }
+            let piece = self.read(from, to, 0)?;
             from = piece.last().map_or(to, |last| last.log_id.index + 1);
             entries.extend(piece.iter().map(outline));
         }

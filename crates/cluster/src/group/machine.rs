@@ -172,7 +172,12 @@ impl RaftMachine {
     async fn apply_log(&mut self, last: u64) -> io::Result<Bytes> {
         loop {
             let next = self.last.map_or(0, |applied| applied.index + 1);
-            let piece = self.log.read(next, last + 1, PIECE_BYTES)?;
+            let skimmed = match self.log.fresh.range(next, next + 1).is_empty() {
+                true => self.state.skim(Lsn(next), Lsn(last))?,
+                false => None,
+            };
+            let (next, bytes_max) = skimmed.map_or((next, PIECE_BYTES), |next| (next.0, 0));
+            let piece = self.log.read(next, last + 1, bytes_max)?;
             if piece.first().is_none_or(|first| first.log_id.index != next) {
                 return Err(io::Error::other(format!(
                     "the committed entry {next} is not in the log"

@@ -43,6 +43,15 @@ pub trait ReplicaStore: Send + Sync + 'static {
     fn records(&self, from: Lsn, to_exclusive: Lsn, bytes_max: usize)
     -> io::Result<Vec<LogRecord>>;
 
+    /// The exclusive end and the term of some appends of one term with which `[from, to)` begins, if the
+    /// store knows that without reading them.
+    ///
+    /// # Errors
+    /// When the disk fails.
+    fn run_of_appends(&self, _from: Lsn, _to: Lsn) -> io::Result<Option<(Lsn, Term)>> {
+        Ok(None)
+    }
+
     /// Position of the last entry.
     ///
     /// # Errors

@@ -193,3 +193,25 @@ fn scrub_leaves_nothing_of_purged_entries() {
 fn scrub_works_on_a_file_that_is_too_large_to_rebuild() {
     assert_scrubbed(65 << 20);
 }
+
+#[test]
+fn outlines_match_the_appends_and_end_at_any_other_entry() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut records = vec![simple(1), simple(2), filler(3), simple(4), simple(5)];
+    let mut sized = LogAppend::decode(records[1].payload.clone()).unwrap();
+    let batch = &mut sized.batches[0];
+    batch.header.as_mut().unwrap().sealed_bytes = batch.body.len().try_into().unwrap();
+    (records[1].payload, records[4].term) = (sized.encode_to_vec().into(), Term(2));
+    let store = open(folder.path());
+    write(&store, records.clone()).unwrap();
+    let outlines = |from, end| {
+        let found = store.outlines(Lsn(from), Seq(end)).unwrap();
+        Vec::from_iter(found.iter().map(|one| (one.first_seq.0, one.bytes)))
+    };
+    let bytes = |at: usize| records[at].payload.len() as u64;
+    assert_eq!(outlines(1, 99), [(1, bytes(0)), (3, bytes(1))]);
+    assert_eq!(outlines(3, 99), []);
+    assert_eq!(outlines(4, 8), [(5, bytes(3))]);
+    let runs = [1, 3, 4, 6].map(|from| store.run_of_appends(Lsn(from), Lsn(9)).unwrap());
+    assert_eq!(runs, [Some((Lsn(3), Term(1))), None, None, None]);
+}

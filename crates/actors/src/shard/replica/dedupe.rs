@@ -10,6 +10,7 @@ mod tests;
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasherDefault, Hash, Hasher};
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use watershed_schema::limits::DEDUPE_IDS_MAX;
@@ -27,6 +28,12 @@ const KEY_BYTES: usize = 12;
 const RUN_BYTES: usize = 16;
 /// The most that one id adds to a snapshot.
 pub(crate) const ID_BYTES_MAX: u64 = (KEY_BYTES + RUN_BYTES) as u64;
+
+/// The number of newest ids that are always remembered. Tests lower it.
+pub(super) static IDS_MIN: LazyLock<u64> = LazyLock::new(|| {
+    let lower = watershed_supervision::fail_points::argument("dedupe::ids_min");
+    lower.and_then(|ids| ids.parse().ok()).unwrap_or(GENERATION)
+});
 
 /// The time between two ticks.
 pub(crate) fn tick_interval() -> Duration {
@@ -133,13 +140,8 @@ impl Dedupe {
 
     fn insert_key(&mut self, seq: Seq, key: Key, owner: Owner) {
         if self.start().is_none() || seq.0 - self.end.0 > 2 * GENERATION {
-            *self = Self {
-                start: seq,
-                young_start: seq,
-                end: seq,
-                ..Self::default()
-            };
-        } else if seq.0 - self.young_start.0 >= GENERATION {
+            self.skip_to(seq);
+        } else if seq.0 - self.young_start.0 >= *IDS_MIN {
             std::mem::swap(&mut self.old, &mut self.young);
             self.young.clear();
             let start = std::mem::replace(&mut self.young_start, seq);
@@ -150,6 +152,12 @@ impl Dedupe {
         self.extend_run(seq, owner);
     }
 
+    /// Forgets all ids. The next one is that of the event at `seq`.
+    pub(super) fn skip_to(&mut self, seq: Seq) {
+        (self.young, self.old, self.runs) = Default::default();
+        (self.start, self.young_start, self.end) = (seq, seq, seq);
+    }
+
     /// Counts the tick at `lsn`, and forgets the ids that are older than the window.
     pub(crate) fn tick(&mut self, lsn: Lsn) {
         self.ticks.push_back((lsn, self.end));
@@ -158,7 +166,7 @@ impl Dedupe {
         {
             self.forget(end);
             if self.start().is_none() {
-                *self = Self::default();
+                self.skip_to(self.end);
             } else if self.start >= self.young_start {
                 self.old = Ids::default();
             }
@@ -173,10 +181,13 @@ impl Dedupe {
         let may_be_deleted = Owner::matcher(erasure);
         let is_listed = |seq: u64| {
             erasure.only.as_ref().is_none_or(|only| {
-                let at = seq
-                    .checked_sub(only.first_seq)
-                    .and_then(|at| usize::try_from(at).ok());
-                at.and_then(|at| Some(only.bits.get(at / 8)? >> (at % 8) & 1)) == Some(1)
+                // The committer's replica may remember less than this one.
+                seq.checked_sub(only.first_seq).is_none_or(|at| {
+                    let byte = usize::try_from(at / 8)
+                        .ok()
+                        .and_then(|at| only.bits.get(at));
+                    byte.is_some_and(|byte| byte >> (at % 8) & 1 == 1)
+                })
             })
         };
         let mut runs = std::mem::take(&mut self.runs).into_iter().peekable();

@@ -21,6 +21,16 @@ struct Part {
     ids: Vec<u128>,
 }
 
+impl Part {
+    /// With a header that a start can apply alone.
+    fn seal(&self) -> proto::SealedBatch {
+        let mut sealed = self.batch.seal();
+        let header = sealed.header.get_or_insert_default();
+        header.sealed_bytes = u32::try_from(sealed.body.len()).unwrap_or(0);
+        sealed
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Entry {
     parts: Vec<Part>,
@@ -56,7 +66,7 @@ impl Entry {
         let (mut append, mut batches) = (proto::LogAppend::default(), Vec::new());
         for group in groups(self.parts) {
             for part in join(&group).map_or(group, |joined| vec![joined]) {
-                append.batches.push(part.batch.seal());
+                append.batches.push(part.seal());
                 batches.push((part.batch, part.ids));
             }
         }

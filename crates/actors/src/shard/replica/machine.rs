@@ -3,6 +3,8 @@
 //! A snapshot describes the purge point, not the newest entry, so the machine remembers the staged and
 //! archived ranges of earlier entries until they are purged.
 
+mod replay;
+
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
@@ -13,7 +15,7 @@ use prost::Message as _;
 use tokio::sync::watch;
 use watershed_cluster::StateMachine;
 use watershed_hot::Store;
-use watershed_schema::proto::DeadLetter;
+use watershed_schema::proto::{BatchHeader, DeadLetter};
 use watershed_schema::{EntryKind, EventBatch, Lsn, Positions, Seq, proto};
 
 use super::ages::Ages;
@@ -139,6 +141,24 @@ impl State {
         }
     }
 
+    /// Applies what the headers of an append state, and returns the new tail.
+    fn advance<'a>(
+        &mut self,
+        lsn: Lsn,
+        headers: impl Iterator<Item = &'a BatchHeader>,
+        bytes: u64,
+    ) -> Seq {
+        let from = self.positions.tail();
+        let mut tail = from;
+        for header in headers {
+            tail = tail.advanced_by(header.rows);
+        }
+        self.positions.set_tail(tail);
+        self.ages.push(lsn, from..tail, bytes);
+        self.backlog.add(bytes);
+        tail
+    }
+
     fn note_lake_change(&mut self, lsn: Lsn, below: Seq) {
         let last = &mut self.lake_change;
         (last.lsn, last.below) = (lsn.max(last.lsn), below.max(last.below));
@@ -232,6 +252,10 @@ impl StateMachine for ShardMachine {
         Ok(Bytes::from_static(if accepted { ACCEPTED } else { b"" }))
     }
 
+    fn skim(&mut self, from: Lsn, last: Lsn) -> io::Result<Option<Lsn>> {
+        self.apply_outlines(from, last)
+    }
+
     fn snapshot(&self, at: Lsn) -> io::Result<Bytes> {
         let tail = self.store.next_seq_after(at).map_err(io::Error::other)?;
         // The ids pass through the write-ahead log, so they need their space twice.
@@ -309,63 +333,27 @@ impl StateMachine for ShardMachine {
 }
 
 impl ShardMachine {
-    /// Reads the entries that the snapshot covers and that are still in the log, so that they get purged.
-    /// A snapshot of an earlier release also `lacks_ids`.
-    fn recollect(&self, state: &mut State, first: Seq, lacks_ids: bool) -> io::Result<()> {
-        const STEP_BYTES: usize = 4 * 1024 * 1024;
-        let (end, erasure) = (state.positions.tail(), state.erased.lsn);
-        let (mut next, mut tail) = (Lsn(0), first);
-        while tail < end || next <= erasure {
-            let records = self
-                .store
-                .records(next, Lsn(i64::MAX.cast_unsigned()), STEP_BYTES)
-                .map_err(io::Error::other)?;
-            let Some(last) = records.last() else { break };
-            next = Lsn(last.lsn.0 + 1);
-            for record in records {
-                if record.kind == EntryKind::Archived && record.lsn == erasure {
-                    state.ages.push_erasure(erasure, tail);
-                }
-                if record.kind != EntryKind::Append || tail >= end {
-                    continue;
-                }
-                let from = tail;
-                for (batch, ids) in open_all(&record.payload) {
-                    if lacks_ids {
-                        state.remember(tail, ids, Owner::of_events(&batch));
-                    }
-                    tail = tail.advanced_by(batch.header().rows);
-                }
-                let bytes = record.payload.len() as u64;
-                state.ages.push(record.lsn, from..tail, bytes);
-            }
-        }
-        Ok(())
-    }
-
     fn append(&self, lsn: Lsn, payload: &Bytes) -> bool {
+        let append = decode(payload);
         let batches = self
             .committed
             .recall(payload)
-            .unwrap_or_else(|| open_all(payload));
+            .unwrap_or_else(|| open_all(&append));
         let owners: Vec<_> = batches
             .iter()
             .map(|(batch, _)| Owner::of_events(batch))
             .collect();
         let mut state = self.committed.state();
         let from = state.positions.tail();
+        let mut next = from;
         for ((batch, ids), owners) in batches.into_iter().zip(owners) {
-            let first = state.positions.tail();
+            let first = next;
+            next = first.advanced_by(batch.header().rows);
             state.remember(first, ids, owners);
-            state
-                .positions
-                .set_tail(first.advanced_by(batch.header().rows));
             state.recent.push(first, batch);
         }
-        let tail = state.positions.tail();
-        let bytes = payload.len() as u64;
-        state.ages.push(lsn, from..tail, bytes);
-        state.backlog.add(bytes);
+        let headers = append.batches.iter().flat_map(|batch| &batch.header);
+        let tail = state.advance(lsn, headers, payload.len() as u64);
         crate::common::priority::count_entry(tail.0 - from.0);
         true
     }
@@ -456,9 +444,12 @@ impl ShardMachine {
     }
 }
 
-fn open_all(payload: &Bytes) -> Vec<Hashed> {
-    let append = proto::LogAppend::decode(payload.clone())
-        .expect("invariant: the store checks every entry's checksum");
+fn decode(payload: &Bytes) -> proto::LogAppend {
+    proto::LogAppend::decode(payload.clone())
+        .expect("invariant: the store checks every entry's checksum")
+}
+
+fn open_all(append: &proto::LogAppend) -> Vec<Hashed> {
     let open = |sealed| {
         hashed(Arc::new(
             EventBatch::open(sealed).expect("invariant: the store checks every entry's checksum"),

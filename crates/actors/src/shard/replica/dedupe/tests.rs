@@ -107,3 +107,19 @@ fn export_has_no_later_ids_or_ticks() {
     assert_eq!(known(&Dedupe::import(&exported, Seq(9)), 1..9), [2, 3, 4]);
     assert_eq!(known(&Dedupe::import(&exported, Seq(4)), 1..9), [2, 3]);
 }
+
+#[test]
+fn erasure_forgets_the_ids_before_its_list() {
+    let mut dedupe = Dedupe::default();
+    insert(&mut dedupe, 1..7, owner("a", Column::ActorId, "ann"));
+    dedupe.erase(&listed("a", 3, 0b10), Seq(7));
+    assert_eq!(known(&dedupe, 1..7), [3, 5, 6]);
+}
+
+fn listed(tenant: &str, first_seq: u64, bits: u8) -> Erasure {
+    let bits = vec![bits].into();
+    Erasure {
+        only: Some(watershed_schema::proto::SeqBits { first_seq, bits }),
+        ..erasure(tenant, None)
+    }
+}
