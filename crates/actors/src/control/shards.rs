@@ -1,11 +1,12 @@
 //! All shards of the cluster, and the appends to them.
 //!
 //! After a change of the routing, a retry may belong to another shard than the first attempt. For as
-//! long as the earlier shard remembers ids from before the change, it is asked for them first.
+//! long as the earlier shard remembers ids from before the change, it is asked for them first, and
+//! for its part of the request. The rest is routed as one request, so that each attempt has the same parts.
 
 mod split;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -21,10 +22,11 @@ use crate::common::appending::Appending;
 use crate::control::ControlHandle;
 use crate::shard::ShardHandle;
 use crate::shard::opening::Opening;
+use crate::shard::replica::dedupe::requests;
 use crate::shard::replica::{APPEND_DEADLINE, AppendError, Appended, Piece, ReadError};
 use crate::shard::route::Route;
 use crate::{Method, Permit};
-use split::{owners, split};
+use split::{rows_by_shard, split};
 
 const READY_AGAIN: Duration = Duration::from_millis(100);
 
@@ -127,39 +129,62 @@ impl Shards {
 
     async fn route(
         &self,
-        batch: Arc<EventBatch>,
+        mut batch: Arc<EventBatch>,
         permit: &Arc<Permit>,
     ) -> Result<Appended, AppendError> {
         let (routing, generation) = self.routing();
         let history = routing.history(batch.tenant());
         let now = &history[history.len() - 1].layout;
-        let known = self.known_elsewhere(&history, &batch).await?;
+        let mut total = Appended::default();
+        loop {
+            let known = self.known_elsewhere(&history, &batch).await?;
+            if known.is_empty() {
+                break;
+            }
+            total.duplicates += known.len() as u64;
+            let rest = (0..batch.len()).filter(|row| !known.contains(row));
+            match batch.select(&Vec::from_iter(rest)) {
+                Some(rest) => batch = Arc::new(rest),
+                None => return Ok(total),
+            }
+        }
         let append = async |(part, (shard, batch)): (usize, (ShardId, Arc<EventBatch>))| {
             if part > 0 {
                 watershed_supervision::hold("shards::before_later_parts").await;
             }
             let piece = Piece {
-                batch: Arc::clone(&batch),
+                batch,
                 generation,
                 permit: Arc::clone(permit),
             };
-            match self.get(shard).append(piece).await {
-                Err(AppendError::Rerouted { generation, .. }) => {
-                    self.reroute(shard, generation, batch, permit).await
-                }
-                done => done,
-            }
+            self.get(shard).append(piece).await
         };
-        let parts = split(now, batch, &known).into_iter().enumerate();
-        let done = combine(join_all(parts.map(append)).await)?;
-        let sum = |field: fn(&Appended) -> u64| done.iter().map(field).sum::<u64>();
-        Ok(Appended {
-            events: sum(|one| one.events),
-            duplicates: sum(|one| one.duplicates) + known.len() as u64,
-        })
+        let parts = split(now, Arc::clone(&batch)).into_iter().enumerate();
+        let (mut done, mut fenced) = (Vec::new(), Vec::new());
+        for result in join_all(parts.map(append)).await {
+            match result {
+                Err(AppendError::Rerouted { shard, generation }) => {
+                    fenced.push((generation, shard));
+                }
+                other => done.push(other),
+            }
+        }
+        if let Some(&(generation, shard)) = fenced.iter().max() {
+            let parts = rows_by_shard(now, &batch);
+            let mut rows =
+                Vec::from_iter(fenced.iter().flat_map(|(_, shard)| &parts[shard]).copied());
+            rows.sort_unstable();
+            let rest = batch.select(&rows).expect("invariant: a part has events");
+            done.push(self.reroute(shard, generation, rest.into(), permit).await);
+        }
+        for part in combine(done)? {
+            total.events += part.events;
+            total.duplicates += part.duplicates;
+        }
+        Ok(total)
     }
 
-    /// Routes a part again. An attempt before the fence may have stored it, so no failure is a refusal.
+    /// Routes events again. An attempt before the fence may have stored them, so no failure is a refusal.
     fn reroute<'a>(
         &'a self,
         shard: ShardId,
@@ -177,48 +202,77 @@ impl Shards {
         })
     }
 
-    /// The sorted indexes of the events that an earlier generation has stored in another shard.
+    /// The indexes of the events that an earlier generation has stored in another shard, or in another part.
     async fn known_elsewhere(
         &self,
         history: &[Period],
         batch: &EventBatch,
-    ) -> Result<Vec<usize>, AppendError> {
-        watershed_supervision::fail_point!("shards::skip_earlier_owners", |_| Ok(Vec::new()));
-        let (mut asks, mut now) = (BTreeMap::<ShardId, (u64, Vec<usize>)>::new(), None);
+    ) -> Result<BTreeSet<usize>, AppendError> {
+        watershed_supervision::fail_point!("shards::skip_earlier_owners", |_| Ok(BTreeSet::new()));
+        let (mut lookups, mut now) = (BTreeMap::<ShardId, Lookup>::new(), None);
         for (earlier, next) in history.iter().zip(&history[1..]) {
             let may_remember = |shard: &ShardId| self.get(*shard).may_remember_before(next.since);
             if !earlier.layout.shards().iter().any(may_remember) {
                 continue;
             }
-            let now: &Vec<_> =
-                now.get_or_insert_with(|| owners(&history[history.len() - 1].layout, batch));
-            for (row, shard) in owners(&earlier.layout, batch).into_iter().enumerate() {
-                if shard != now[row] && may_remember(&shard) {
-                    let (generation, rows) = asks.entry(shard).or_default();
-                    *generation = next.since;
-                    rows.push(row);
+            let now =
+                now.get_or_insert_with(|| rows_by_shard(&history[history.len() - 1].layout, batch));
+            for (shard, part) in rows_by_shard(&earlier.layout, batch) {
+                let present = now.get(&shard).map_or(&[][..], Vec::as_slice);
+                if part != present && may_remember(&shard) {
+                    let lookup = lookups.entry(shard).or_default();
+                    let moved = part
+                        .iter()
+                        .filter(|row| present.binary_search(row).is_err());
+                    lookup.generation = next.since;
+                    lookup.rows.extend(moved);
+                    lookup.parts.push(part);
                 }
             }
         }
-        if asks.is_empty() {
-            return Ok(Vec::new());
+        if lookups.is_empty() {
+            return Ok(BTreeSet::new());
         }
         let ids = &batch
             .id_hashes()
             .expect("invariant: a batch was checked at birth");
-        let ask = async |(shard, (generation, rows)): (ShardId, (u64, Vec<usize>))| {
-            let of_rows = Vec::from_iter(rows.iter().map(|row| ids[*row]));
-            let known = self.get(shard).known_ids(generation, &of_rows).await?;
-            Ok(Vec::from_iter(
-                known
-                    .into_iter()
-                    .filter_map(|index| rows.get(index as usize).copied()),
-            ))
+        let look_up = async |(shard, lookup): (ShardId, Lookup)| {
+            let hashes = lookup.hashes(ids);
+            let known = self
+                .get(shard)
+                .known_ids(lookup.generation, &hashes)
+                .await?;
+            Ok(lookup.rows_of(&known))
         };
-        let mut known = try_join_all(asks.into_iter().map(ask)).await?.concat();
-        known.sort_unstable();
-        known.dedup();
-        Ok(known)
+        let known = try_join_all(lookups.into_iter().map(look_up)).await?;
+        Ok(known.into_iter().flatten().collect())
+    }
+}
+
+/// The events and the earlier parts of a request that a shard may have.
+#[derive(Default)]
+struct Lookup {
+    generation: u64,
+    rows: Vec<usize>,
+    parts: Vec<Vec<usize>>,
+}
+
+impl Lookup {
+    fn hashes(&self, ids: &[u128]) -> Vec<u128> {
+        let id = |row: &usize| ids[*row];
+        let parts = (self.parts.iter()).map(|part| requests::hash(part.iter().map(id)));
+        self.rows.iter().map(id).chain(parts).collect()
+    }
+
+    /// The rows of the hashes with these indexes.
+    fn rows_of(&self, known: &[u32]) -> Vec<usize> {
+        let all = Vec::from_iter(
+            self.rows
+                .chunks(1)
+                .chain(self.parts.iter().map(Vec::as_slice)),
+        );
+        let known = known.iter().filter_map(|index| all.get(*index as usize));
+        known.copied().flatten().copied().collect()
     }
 }
 

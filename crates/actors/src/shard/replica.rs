@@ -181,7 +181,7 @@ impl Replica {
         (status.leader == Some(self.me)).then_some(status.term)
     }
 
-    /// A position before which no id is remembered.
+    /// A position before which no id or request is remembered.
     pub(crate) fn remembers_from(&self) -> Seq {
         let state = self.committed.state();
         state.dedupe.start().unwrap_or(state.positions.tail())
@@ -267,7 +267,7 @@ impl Replica {
             .await
     }
 
-    /// On the leader: logs a fence unless it has one, and then looks the ids up.
+    /// On the leader: logs a fence unless it has one, and then looks the ids and requests up.
     pub(crate) async fn fence(
         &self,
         fence: &proto::PeerFence,
@@ -278,7 +278,8 @@ impl Replica {
         }
         let state = self.committed.state();
         let ids = (0..).zip(fence.ids.as_chunks().0);
-        let known = ids.filter(|(_, id)| state.dedupe.contains(u128::from_le_bytes(**id)));
+        let is_known = |hash| state.dedupe.contains(hash) || state.dedupe.contains_request(hash);
+        let known = ids.filter(|(_, id)| is_known(u128::from_le_bytes(**id)));
         let oldest = state.dedupe.start().unwrap_or(Seq(u64::MAX));
         Ok(proto::PeerFenced {
             known: known.map(|(index, _)| index).collect(),

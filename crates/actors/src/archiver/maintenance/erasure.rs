@@ -9,7 +9,6 @@ use futures::future::join_all;
 use watershed_cluster::DELETION_JOBS_REVISION;
 use watershed_lake::ShardRows;
 use watershed_lake::integrity::archived_below;
-use watershed_schema::limits::DEDUPE_IDS_MAX;
 use watershed_schema::proto::{Erasure, PeerDeleteFilter, SeqBits};
 use watershed_schema::{Column, DeletedRows, Seq, TenantId, actor_hash};
 
@@ -19,6 +18,8 @@ use crate::shard::ShardHandle;
 
 /// The most entries by actor that a deletion adds to a shard's log: a user and 64 anonymous ids.
 const ACTORS_MAX: usize = 65;
+/// The most positions that an entry lists, in 2 MiB. The tenant's earlier requests are all forgotten.
+const POSITIONS_MAX: u64 = 1 << 24;
 
 impl Work {
     /// Records the deletion. The caller has the turn to commit.
@@ -66,7 +67,7 @@ impl Work {
     ) -> Result<SeqBits, ArchiveError> {
         let to = archived_below(&self.lake.pin().await?.watermark, shard.id());
         let remembered = shard.here().map(|replica| replica.remembers_from());
-        let from = Seq(to.0.saturating_sub(DEDUPE_IDS_MAX as u64));
+        let from = Seq(to.0.saturating_sub(POSITIONS_MAX));
         let from = from.max(remembered.unwrap_or_default()).min(to);
         let mut is_absent = Vec::from_iter((from.0..to.0).map(|_| true));
         let mut keep = |seq: Seq| {

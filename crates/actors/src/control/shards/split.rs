@@ -26,7 +26,7 @@ const KEYS: [Column; 11] = [
 /// The shard of each event. Its key is its trace, else session, actor, series or id. In a listed
 /// layout the table of a database change comes first, and so does the object of an event, so that
 /// they keep their order. Keys never change: a retry must find the shard of its first attempt.
-pub(super) fn owners(layout: &Layout, batch: &EventBatch) -> Vec<ShardId> {
+fn owners(layout: &Layout, batch: &EventBatch) -> Vec<ShardId> {
     if let Some(shard) = layout.single() {
         return vec![shard; batch.len()];
     }
@@ -66,21 +66,21 @@ pub(super) fn owners(layout: &Layout, batch: &EventBatch) -> Vec<ShardId> {
     owners
 }
 
-/// The part of each shard, without the events at the sorted indexes `skipped`.
-pub(super) fn split(
-    layout: &Layout,
-    batch: Arc<EventBatch>,
-    skipped: &[usize],
-) -> Vec<(ShardId, Arc<EventBatch>)> {
-    if let Some(shard) = layout.single().filter(|_| skipped.is_empty()) {
+/// The sorted indexes of each shard's events.
+pub(super) fn rows_by_shard(layout: &Layout, batch: &EventBatch) -> BTreeMap<ShardId, Vec<usize>> {
+    let mut parts = BTreeMap::<ShardId, Vec<usize>>::new();
+    for (index, shard) in owners(layout, batch).into_iter().enumerate() {
+        parts.entry(shard).or_default().push(index);
+    }
+    parts
+}
+
+/// The part of each shard.
+pub(super) fn split(layout: &Layout, batch: Arc<EventBatch>) -> Vec<(ShardId, Arc<EventBatch>)> {
+    if let Some(shard) = layout.single() {
         return vec![(shard, batch)];
     }
-    let mut parts = BTreeMap::<ShardId, Vec<usize>>::new();
-    for (index, shard) in owners(layout, &batch).into_iter().enumerate() {
-        if skipped.binary_search(&index).is_err() {
-            parts.entry(shard).or_default().push(index);
-        }
-    }
+    let parts = rows_by_shard(layout, &batch);
     let part = |(shard, rows): (ShardId, Vec<usize>)| match rows.len() == batch.len() {
         true => Some((shard, Arc::clone(&batch))),
         false => Some((shard, Arc::new(batch.select(&rows)?))),
@@ -129,7 +129,7 @@ mod tests {
                 row.str(Column::MetricSeries, &format!("up {series}"));
             });
         }
-        let parts = split(&all, batch.finish().unwrap().into(), &[]);
+        let parts = split(&all, batch.finish().unwrap().into());
         assert!(parts.len() > 1 && parts.iter().all(|(_, part)| part.len() % 8 == 0));
     }
 
@@ -148,7 +148,7 @@ mod tests {
                     columns.iter().for_each(|column| row.str(*column, "same"));
                 });
             }
-            split(&layout, batch.finish().unwrap().into(), &[]).len()
+            split(&layout, batch.finish().unwrap().into()).len()
         };
         assert_eq!(shards("cdc", &[Column::DbTable]), 1);
         assert_eq!(shards("track", &[Column::DoId]), 1);

@@ -72,7 +72,7 @@ impl ShardHandle {
         self.fences.oldest_generation.load(Ordering::Relaxed) < generation
     }
 
-    /// Ends the appends of earlier generations, and returns the indexes of the ids that the shard has.
+    /// Ends the appends of earlier generations, and returns the indexes of the ids and requests that the shard has.
     pub(crate) async fn known_ids(
         &self,
         generation: u64,

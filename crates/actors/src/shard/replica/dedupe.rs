@@ -3,31 +3,43 @@
 //! An id is remembered with its event's position, so the window is a range of positions. Its start
 //! advances by count and by time. Time is the number of ticks in the log: it is the same on all
 //! replicas and after a restart, and it does not advance while a sender cannot retry.
+//!
+//! On a busy shard the count ends the window early, so whole [`requests`] are remembered too.
 
+mod key;
 mod owner;
+pub(crate) mod requests;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{HashMap, VecDeque};
-use std::hash::{BuildHasherDefault, Hash, Hasher};
+use std::hash::BuildHasherDefault;
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use watershed_schema::limits::DEDUPE_IDS_MAX;
-use watershed_schema::proto::{Erasure, RecentIds};
+use watershed_schema::limits::{DEDUPE_IDS_MAX, PEER_MESSAGE_BYTES_MAX};
+use watershed_schema::proto::{BatchHeader, Erasure, RecentIds};
 use watershed_schema::{Lsn, Seq};
 
 use super::fences::Fences;
+use key::{AsIs, KEY_BYTES, Key};
 pub(crate) use owner::Owner;
+use requests::Requests;
 
 /// The time for which an id is remembered. It is forgotten within two more ticks.
 pub(crate) const WINDOW: Duration = Duration::from_secs(600);
 const TICKS: usize = 60;
 const GENERATION: u64 = DEDUPE_IDS_MAX as u64 / 2;
-const KEY_BYTES: usize = 12;
 const RUN_BYTES: usize = 16;
-/// The most that one id adds to a snapshot.
+/// The most that one id or request adds to a snapshot.
 pub(crate) const ID_BYTES_MAX: u64 = (KEY_BYTES + RUN_BYTES) as u64;
+
+const _: () = assert!(
+    requests::SAVED_BYTES <= KEY_BYTES + RUN_BYTES
+        && (DEDUPE_IDS_MAX + requests::COUNT_MAX) * (KEY_BYTES + RUN_BYTES)
+            <= PEER_MESSAGE_BYTES_MAX / 5 * 4,
+    "a snapshot travels in one message"
+);
 
 /// The number of newest ids that are always remembered. Tests lower it.
 pub(super) static IDS_MIN: LazyLock<u64> = LazyLock::new(|| {
@@ -41,46 +53,6 @@ pub(crate) fn tick_interval() -> Duration {
         ms.and_then(|ms| ms.parse().ok()).unwrap_or(1)
     ));
     WINDOW / u32::try_from(TICKS).expect("invariant: a small constant")
-}
-
-/// 96 bits of an id's hash: enough to rule out collisions among a million, and smaller than 128.
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Key([u8; KEY_BYTES]);
-
-impl Key {
-    /// Marks a position without an id in [`RecentIds`].
-    const NONE: Self = Self([0; KEY_BYTES]);
-
-    fn of(id: u128) -> Self {
-        let bytes = id.to_le_bytes();
-        Self(std::array::from_fn(|at| bytes[at]))
-    }
-}
-
-impl Hash for Key {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u64(u64::from_le_bytes(std::array::from_fn(|at| self.0[at])));
-    }
-}
-
-/// Ids are hashes already.
-#[derive(Default)]
-struct AsIs(u64);
-
-impl Hasher for AsIs {
-    fn finish(&self) -> u64 {
-        self.0
-    }
-
-    fn write(&mut self, bytes: &[u8]) {
-        for byte in bytes {
-            self.0 = self.0.rotate_left(8) ^ u64::from(*byte);
-        }
-    }
-
-    fn write_u64(&mut self, bits: u64) {
-        self.0 = bits;
-    }
 }
 
 /// The low 32 bits of a position. The window is far shorter than their range.
@@ -116,6 +88,7 @@ pub(crate) struct Dedupe {
     runs: VecDeque<(ShortSeq, Owner)>,
     /// The entry of each recent tick, and the window's end at that time.
     ticks: VecDeque<(Lsn, Seq)>,
+    requests: Requests,
 }
 
 impl Dedupe {
@@ -128,8 +101,25 @@ impl Dedupe {
         seq >= self.start && self.runs[self.run_of(seq)].1 != Owner::ERASED
     }
 
-    /// The oldest position whose id is remembered.
+    /// Whether all events of the request with this [`requests::hash`] are stored.
+    pub(crate) fn contains_request(&self, hash: u128) -> bool {
+        self.requests.contains(hash)
+    }
+
+    /// Remembers the requests of the batch that begins at `first`.
+    pub(super) fn insert_requests(&mut self, first: Seq, header: &BatchHeader) {
+        self.requests.insert(first, header);
+    }
+
+    /// The oldest position whose id or request is remembered.
     pub(crate) fn start(&self) -> Option<Seq> {
+        self.ids_start()
+            .into_iter()
+            .chain(self.requests.start())
+            .min()
+    }
+
+    fn ids_start(&self) -> Option<Seq> {
         (self.start < self.end).then_some(self.start)
     }
 
@@ -139,7 +129,7 @@ impl Dedupe {
     }
 
     fn insert_key(&mut self, seq: Seq, key: Key, owner: Owner) {
-        if self.start().is_none() || seq.0 - self.end.0 > 2 * GENERATION {
+        if self.ids_start().is_none() || seq.0 - self.end.0 > 2 * GENERATION {
             self.skip_to(seq);
         } else if seq.0 - self.young_start.0 >= *IDS_MIN {
             std::mem::swap(&mut self.old, &mut self.young);
@@ -165,7 +155,8 @@ impl Dedupe {
             && let Some((_, end)) = self.ticks.pop_front()
         {
             self.forget(end);
-            if self.start().is_none() {
+            self.requests.forget(end);
+            if self.ids_start().is_none() {
                 self.skip_to(self.end);
             } else if self.start >= self.young_start {
                 self.old = Ids::default();
@@ -173,11 +164,8 @@ impl Dedupe {
         }
     }
 
-    /// Forgets the ids of the deleted events before `below`.
+    /// Forgets the ids and requests of the deleted events before `below`.
     pub(crate) fn erase(&mut self, erasure: &Erasure, below: Seq) {
-        if self.start().is_none_or(|start| below <= start) {
-            return;
-        }
         let may_be_deleted = Owner::matcher(erasure);
         let is_listed = |seq: u64| {
             erasure.only.as_ref().is_none_or(|only| {
@@ -190,6 +178,11 @@ impl Dedupe {
                 })
             })
         };
+        let is_deleted = |seq: u64| seq < below.0 && is_listed(seq);
+        self.requests.erase(&erasure.tenant, is_deleted);
+        if self.ids_start().is_none_or(|start| below <= start) {
+            return;
+        }
         let mut runs = std::mem::take(&mut self.runs).into_iter().peekable();
         while let Some((first, owner)) = runs.next() {
             let first = first.before(self.end);
@@ -199,8 +192,14 @@ impl Dedupe {
             }
             let end = (runs.peek()).map_or(self.end, |(next, _)| next.before(self.end));
             for seq in first.0..end.0 {
-                let is_deleted = seq < below.0 && is_listed(seq);
-                self.extend_run(Seq(seq), if is_deleted { Owner::ERASED } else { owner });
+                self.extend_run(
+                    Seq(seq),
+                    if is_deleted(seq) {
+                        Owner::ERASED
+                    } else {
+                        owner
+                    },
+                );
             }
         }
     }
@@ -227,10 +226,21 @@ impl Dedupe {
             .saturating_sub(1)
     }
 
-    /// The newest `count_max` ids before `end`, with the ticks up to the entry `at`.
+    /// The newest `count_max` ids and requests before `end`, with the ticks up to the entry `at`.
     ///
     /// Later ticks and erasures may have had their effect already. Applying them again changes nothing.
     pub(crate) fn export(&self, at: Lsn, end: Seq, count_max: u64) -> RecentIds {
+        let ids = self.export_ids(end, count_max);
+        let left = count_max - (ids.keys.len() / KEY_BYTES) as u64;
+        let ticks = self.ticks.iter().take_while(|(lsn, _)| *lsn <= at);
+        RecentIds {
+            requests: self.requests.export(end, left).into(),
+            ticks: ticks.map(|(_, end)| end.0).collect(),
+            ..ids
+        }
+    }
+
+    fn export_ids(&self, end: Seq, count_max: u64) -> RecentIds {
         let end = end.min(self.end);
         let start = self.start.max(Seq(end.0.saturating_sub(count_max)));
         if start >= end {
@@ -257,12 +267,10 @@ impl Dedupe {
             let words = [first_of(run), owner.tenant, owner.actor, owner.anonymous];
             owners.extend(words.into_iter().flat_map(u32::to_le_bytes));
         }
-        let ticks = self.ticks.iter().take_while(|(lsn, _)| *lsn <= at);
         RecentIds {
             first_seq: start.0,
             keys: keys.into_flattened().into(),
             owners: owners.into(),
-            ticks: ticks.map(|(_, end)| end.0).collect(),
             ..RecentIds::default()
         }
     }
@@ -298,6 +306,12 @@ impl Dedupe {
                 dedupe.insert_key(Seq(seq), Key(*key), owner);
             }
         }
+        dedupe.requests = Requests::import(&ids.requests, end);
+        // Ticks forget what is before the end, so that must cover the requests.
+        if dedupe.ids_start().is_none() {
+            dedupe.skip_to(dedupe.requests.end());
+        }
+        dedupe.end = dedupe.end.max(dedupe.requests.end());
         let ticks = ids.ticks.iter();
         dedupe.ticks = ticks
             .map(|seq| (Lsn(0), Seq(*seq).min(dedupe.end)))

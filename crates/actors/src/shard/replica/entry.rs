@@ -10,7 +10,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use watershed_schema::{EventBatch, proto};
 
-use super::dedupe::Dedupe;
+use super::dedupe::{Dedupe, requests};
 use super::machine::{Hashed, hashed};
 use super::types::Appended;
 use crate::shard::pace::SMALL_BYTES_MAX;
@@ -19,6 +19,8 @@ use crate::shard::pace::SMALL_BYTES_MAX;
 struct Part {
     batch: Arc<EventBatch>,
     ids: Vec<u128>,
+    /// For the header.
+    requests: Vec<u8>,
 }
 
 impl Part {
@@ -27,6 +29,7 @@ impl Part {
         let mut sealed = self.batch.seal();
         let header = sealed.header.get_or_insert_default();
         header.sealed_bytes = u32::try_from(sealed.body.len()).unwrap_or(0);
+        header.requests = Bytes::copy_from_slice(&self.requests);
         sealed
     }
 }
@@ -41,8 +44,11 @@ impl Entry {
     /// Adds the events of a request that are neither applied nor in this entry.
     pub(super) fn add(&mut self, batch: Arc<EventBatch>, applied: &Dedupe) -> Appended {
         let (batch, ids) = hashed(batch);
+        let (hash, is_checked) = (requests::hash(ids.iter().copied()), checks_retries());
+        let is_repeated = applied.contains_request(hash);
+        let is_stored = |id| is_checked && (is_repeated || applied.contains(id));
         self.ids.reserve(ids.len());
-        let new = |index: &usize| is_new(applied, ids[*index]) && self.ids.insert(ids[*index]);
+        let new = |index: &usize| !is_stored(ids[*index]) && self.ids.insert(ids[*index]);
         let fresh: Vec<usize> = (0..ids.len()).filter(new).collect();
         let appended = Appended {
             events: fresh.len() as u64,
@@ -52,8 +58,11 @@ impl Entry {
             0 => Some((batch, ids)),
             _ => batch.select(&fresh).map(Arc::new).map(hashed),
         };
-        self.parts
-            .extend(new.map(|(batch, ids)| Part { batch, ids }));
+        self.parts.extend(new.map(|(batch, ids)| Part {
+            requests: requests::logged(hash, batch.header().rows, appended.duplicates > 0),
+            batch,
+            ids,
+        }));
         appended
     }
 
@@ -103,18 +112,27 @@ fn join(parts: &[Part]) -> Option<Part> {
     let joined = EventBatch::decode(first.batch.tenant().clone(), body).ok()?;
     let (batch, ids) = hashed(Arc::new(joined));
     let is_same = ids.iter().eq(parts.iter().flat_map(|part| &part.ids));
-    is_same.then_some(Part { batch, ids })
+    let requests = parts
+        .iter()
+        .flat_map(|part| &part.requests)
+        .copied()
+        .collect();
+    is_same.then_some(Part {
+        batch,
+        ids,
+        requests,
+    })
 }
 
-/// Whether an id was not seen in what is applied.
-fn is_new(dedupe: &Dedupe, id: u128) -> bool {
-    watershed_supervision::fail_point!("shard::skip_dedupe", |_| true);
-    !dedupe.contains(id)
+/// `chaos` turns that off, to see its checker find the duplicates.
+fn checks_retries() -> bool {
+    watershed_supervision::fail_point!("shard::skip_dedupe", |_| false);
+    true
 }
 
 #[cfg(test)]
 mod tests {
-    use watershed_schema::{BatchBuilder, Column, TenantId};
+    use watershed_schema::{BatchBuilder, Column, Seq, TenantId};
 
     use super::*;
 
@@ -169,6 +187,29 @@ mod tests {
             batches,
             ["x a/a b/bac c/bac", "y a/a b/b", "x d/d", "x e/e"]
         );
+    }
+
+    #[test]
+    fn joined_requests_are_recognised_by_the_header_alone() {
+        let (mut entry, mut applied) = (Entry::default(), Dedupe::default());
+        for ids in ["ab", "c", "cd"] {
+            entry.add(request("x", ids, 1), &applied);
+        }
+        let append = proto::LogAppend::decode(entry.seal().0).unwrap();
+        applied.insert_requests(Seq::FIRST, append.batches[0].header.as_ref().unwrap());
+        let again = |(tenant, ids)| {
+            Entry::default()
+                .add(request(tenant, ids, 1), &applied)
+                .duplicates
+        };
+        let requests = [
+            ("x", "ab"),
+            ("x", "c"),
+            ("x", "cd"),
+            ("x", "abe"),
+            ("y", "ab"),
+        ];
+        assert_eq!(requests.map(again), [2, 1, 2, 0, 0]);
     }
 
     #[test]

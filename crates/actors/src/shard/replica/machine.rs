@@ -151,6 +151,7 @@ impl State {
         let from = self.positions.tail();
         let mut tail = from;
         for header in headers {
+            self.dedupe.insert_requests(tail, header);
             tail = tail.advanced_by(header.rows);
         }
         self.positions.set_tail(tail);

@@ -22,6 +22,10 @@ fn short(hash: u64) -> u32 {
     (hash as u32).max(2)
 }
 
+pub(super) fn tenant_hash(tenant: &str) -> u32 {
+    short(key_hash(tenant))
+}
+
 impl Owner {
     /// The owner of deleted events.
     pub(super) const ERASED: Self = Self::of_tenant(0);
@@ -38,7 +42,7 @@ impl Owner {
 
     /// The owner of each event of a batch.
     pub(crate) fn of_events(batch: &EventBatch) -> Vec<Self> {
-        let tenant = Self::of_tenant(short(key_hash(batch.tenant().as_str())));
+        let tenant = Self::of_tenant(tenant_hash(batch.tenant().as_str()));
         let mut owners = vec![tenant; batch.len()];
         if batch.header().is_without_actors {
             return owners;
@@ -58,10 +62,7 @@ impl Owner {
 
     /// Returns a test for the owners whose events were deleted.
     pub(super) fn matcher(erasure: &Erasure) -> impl Fn(Self) -> bool + use<> {
-        let (tenant, actor) = (
-            short(key_hash(&erasure.tenant)),
-            erasure.actor_hash.map(short),
-        );
+        let (tenant, actor) = (tenant_hash(&erasure.tenant), erasure.actor_hash.map(short));
         move |owner| {
             let is_actor = |actor| owner.actor == actor || owner.anonymous == actor;
             owner == Self::UNKNOWN || owner.tenant == tenant && actor.is_none_or(is_actor)

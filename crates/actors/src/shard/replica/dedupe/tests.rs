@@ -123,3 +123,84 @@ fn listed(tenant: &str, first_seq: u64, bits: u8) -> Erasure {
         ..erasure(tenant, None)
     }
 }
+
+/// Applies a request without its ids, as a start does. Its hash is the id of its first position.
+fn request(dedupe: &mut Dedupe, tenant: &str, first: u64, rows: u32, has_duplicates: bool) {
+    let header = BatchHeader {
+        tenant: tenant.to_owned(),
+        requests: requests::logged(id(first), rows, has_duplicates).into(),
+        ..BatchHeader::default()
+    };
+    dedupe.insert_requests(Seq(first), &header);
+    dedupe.skip_to(Seq(first).advanced_by(rows));
+}
+
+fn known_requests(dedupe: &Dedupe, seqs: Range<u64>) -> Vec<u64> {
+    seqs.filter(|seq| dedupe.contains_request(id(*seq)))
+        .collect()
+}
+
+#[test]
+fn request_is_known_for_the_window_also_across_snapshots() {
+    let mut dedupe = Dedupe::default();
+    request(&mut dedupe, "a", 1, 2, false);
+    dedupe.tick(Lsn(1));
+    request(&mut dedupe, "b", 3, 50_000_000, false);
+    let earlier = Dedupe::import(&dedupe.export(Lsn(1), Seq(3), 9), Seq(u64::MAX));
+    assert_eq!(known_requests(&earlier, 1..9), [1]);
+    for _ in 0..TICKS {
+        assert_eq!(known_requests(&dedupe, 1..9), [1, 3]);
+        dedupe = restored(&dedupe);
+        dedupe.tick(Lsn(2));
+    }
+    assert_eq!(
+        (known_requests(&dedupe, 1..9), dedupe.start()),
+        (vec![3], Some(Seq(3)))
+    );
+    dedupe.tick(Lsn(3));
+    assert_eq!(
+        (known_requests(&dedupe, 1..9), dedupe.start()),
+        (vec![], None)
+    );
+}
+
+#[test]
+fn only_the_busiest_tenant_loses_requests() {
+    let (mut dedupe, end) = (Dedupe::default(), requests::COUNT_MAX as u64 + 2);
+    for seq in 1..end {
+        request(
+            &mut dedupe,
+            if seq <= 1_000 { "quiet" } else { "busy" },
+            seq,
+            1,
+            false,
+        );
+    }
+    let known = known_requests(&dedupe, 1..end);
+    assert!(known.into_iter().eq((1..=1_000).chain(10_001..end)));
+    let on_full_disk = Dedupe::import(&dedupe.export(Lsn(0), Seq(end), 3_000), Seq(end));
+    let known = known_requests(&on_full_disk, 1..end);
+    assert!(known.into_iter().eq((1..=1_000).chain(end - 2_000..end)));
+}
+
+#[test]
+fn erasure_removes_the_requests_that_may_have_a_deleted_event() {
+    let mut dedupe = Dedupe::default();
+    for (tenant, first) in [("a", 1), ("a", 3), ("b", 5), ("a", 7), ("a", 9)] {
+        request(&mut dedupe, tenant, first, 2, first == 7);
+    }
+    dedupe.erase(&listed("a", 1, 0b11_1000), Seq(9));
+    assert_eq!(known_requests(&dedupe, 1..11), [1, 5, 9]);
+    dedupe.erase(&erasure("a", Some("ann")), Seq(9));
+    assert_eq!(known_requests(&restored(&dedupe), 1..11), [5, 9]);
+    let saved = dedupe.export(Lsn(0), Seq(11), u64::MAX).requests;
+    assert_eq!(saved.len(), 2 * requests::SAVED_BYTES);
+}
+
+#[test]
+fn hash_of_a_request_is_fixed() {
+    assert_eq!(
+        requests::hash([1, 2].into_iter()),
+        100_100_251_041_309_164_580_943_630_588_635_950_542
+    );
+}
