@@ -22,7 +22,7 @@ def batches(path):
     database = sqlite3.connect(path)
     if not database.execute("SELECT 1 FROM sqlite_master WHERE name = 'heads'").fetchone():
         return
-    for (append,) in database.execute("SELECT payload FROM log JOIN heads USING (lsn) WHERE rows > 0"):
+    for (append,) in database.execute("SELECT payload FROM log LEFT JOIN heads USING (lsn) WHERE rows IS NOT 0"):
         for _, sealed in fields(append):
             batch = dict(fields(sealed))
             header = dict(fields(batch[1]))

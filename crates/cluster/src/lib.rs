@@ -14,11 +14,12 @@ mod transport;
 pub use control::WAITS_REVISION;
 pub use control::{
     Accepted, CONTROL_REVISION, Control, ControlView, DELETION_JOBS_REVISION, EXPIRY_REVISION,
-    FORWARDS_REVISION, KEYS_MAX, Key, Keys, Loads, METERS_REVISION, NUMBERED_IDS_REVISION, Node,
-    OBJECTS_REVISION, Objects, Outcome, POLICIES_REVISION, RELEASE, ROUTING_REVISION, Refusal,
-    SAMPLING_REVISION, SELECTIONS_REVISION, SERIES_REVISION, Seen, Step, TABLES_REVISION,
-    TARGETS_REVISION, TEMPLATES_REVISION, TRACES_REVISION, Threshold, check_minimum,
-    decode_outcome, due_groups, group_name, minimum_for, next_step, places_for, release_name,
+    FORWARDS_REVISION, HEADS_REVISION, KEYS_MAX, Key, Keys, Loads, METERS_REVISION,
+    NUMBERED_IDS_REVISION, Node, OBJECTS_REVISION, Objects, Outcome, POLICIES_REVISION, RELEASE,
+    ROUTING_REVISION, Refusal, SAMPLING_REVISION, SELECTIONS_REVISION, SERIES_REVISION, Seen, Step,
+    TABLES_REVISION, TARGETS_REVISION, TEMPLATES_REVISION, TRACES_REVISION, Threshold,
+    check_minimum, decode_outcome, due_groups, group_name, minimum_for, next_step, places_for,
+    release_name,
 };
 pub use group::offline;
 pub use group::{

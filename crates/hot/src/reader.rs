@@ -12,6 +12,12 @@ use watershed_schema::{EntryKind, LogRecord, Lsn, Seq, Term};
 use crate::entry::{Head, checksum};
 use crate::{Block, HotError, ScanPage, ScanRequest, meta};
 
+/// After all entries.
+pub(crate) const END: Lsn = Lsn(i64::MAX.cast_unsigned());
+
+/// An append: its entry, first event, exclusive end, and headers.
+type Entry = (Lsn, Seq, Seq, Vec<BatchHeader>);
+
 pub(crate) fn open(path: &Path) -> Result<Connection, HotError> {
     let connection = Connection::open_with_flags(
         path,
@@ -43,19 +49,41 @@ pub(crate) fn first_seq(connection: &Connection) -> Result<Seq, HotError> {
 }
 
 pub(crate) fn next_seq(connection: &Connection) -> Result<Seq, HotError> {
-    next_seq_after(connection, Lsn(i64::MAX.cast_unsigned()))
+    next_seq_after(connection, END)
 }
 
 pub(crate) fn next_seq_after(connection: &Connection, lsn: Lsn) -> Result<Seq, HotError> {
-    const LAST: &str =
-        "SELECT first_seq + rows FROM heads WHERE lsn <= ?1 ORDER BY lsn DESC LIMIT 1";
-    let next = connection
-        .prepare_cached(LAST)?
-        .query_row([lsn.0.cast_signed()], |row| row.get::<_, i64>(0));
-    match next.optional()? {
-        Some(next) => Ok(Seq(next.cast_unsigned())),
-        None => first_seq(connection),
+    deferred(connection, lsn, |_, _, _| Ok(()))
+}
+
+/// Calls `each` with the entries up to and including `last` that are not in `heads` yet, and with their first
+/// events. Returns the number of the first event after `last`.
+pub(crate) fn deferred(
+    connection: &Connection,
+    last: Lsn,
+    mut each: impl FnMut(Lsn, Seq, Head) -> Result<(), HotError>,
+) -> Result<Seq, HotError> {
+    const HEAD: &str =
+        "SELECT lsn, first_seq + rows FROM heads WHERE lsn <= ?1 ORDER BY lsn DESC LIMIT 1";
+    const LATER: &str =
+        "SELECT lsn, term, kind, crc, payload FROM log WHERE lsn > ?1 AND lsn <= ?2 ORDER BY lsn";
+    let last = last.0.cast_signed();
+    let head = connection
+        .prepare_cached(HEAD)?
+        .query_row([last], |row| Ok((row.get(0)?, first_of(row)?)));
+    let (after, mut next) = match head.optional()? {
+        Some(head) => head,
+        None => (-1, first_seq(connection)?),
+    };
+    let mut statement = connection.prepare_cached(LATER)?;
+    let mut rows = statement.query([after, last])?;
+    while let Some(row) = rows.next()? {
+        let record = checked(row)?;
+        let (head, first) = (Head::of(&record)?, next);
+        next = Seq(first.0 + head.rows);
+        each(record.lsn, first, head)?;
     }
+    Ok(next)
 }
 
 pub(crate) fn records(
@@ -106,26 +134,44 @@ pub(crate) const HEADS: &str =
 const PAYLOAD: &str = "SELECT lsn, term, kind, crc, payload FROM log WHERE lsn = ?1";
 
 pub(crate) fn scan(connection: &Connection, request: &ScanRequest) -> Result<ScanPage, HotError> {
-    let mut statement = connection.prepare_cached(HEADS)?;
-    let mut rows = statement.query([start(connection, request.from_seq)?])?;
     let mut page = ScanPage {
         blocks: Vec::new(),
         next_seq: request.from_seq,
     };
     let mut bytes = 0;
-    while request.from_seq < request.to_seq_exclusive
-        && let Some(row) = rows.next()?
-        && first_of(row)? < request.to_seq_exclusive
-    {
-        if bytes > 0 && bytes >= request.bytes_max {
-            return Ok(page);
+    appends(connection, request, |entry| {
+        if request.from_seq >= request.to_seq_exclusive {
+            return Ok(false);
         }
-        bytes += visit(connection, row, request, &mut page)?;
-    }
+        bytes += visit(connection, entry, request, &mut page)?;
+        Ok(bytes == 0 || bytes < request.bytes_max)
+    })?;
     Ok(page)
 }
 
-/// The last entry that begins at or before `from`; an error if that event was trimmed.
+/// Calls `each` with the appends of a scan's range, and maybe some before it, until it returns `false`.
+fn appends(
+    connection: &Connection,
+    request: &ScanRequest,
+    mut each: impl FnMut(Entry) -> Result<bool, HotError>,
+) -> Result<(), HotError> {
+    let mut statement = connection.prepare_cached(HEADS)?;
+    let mut rows = statement.query([start(connection, request.from_seq)?])?;
+    while let Some(row) = rows.next()? {
+        if first_of(row)? >= request.to_seq_exclusive || !each(entry(row)?)? {
+            return Ok(());
+        }
+    }
+    let mut goes_on = true;
+    deferred(connection, END, |lsn, first, head| {
+        let entry = (lsn, first, Seq(first.0 + head.rows), head.headers);
+        goes_on = goes_on && first < request.to_seq_exclusive && each(entry)?;
+        Ok(())
+    })
+    .map(drop)
+}
+
+/// The last entry in `heads` that begins at or before `from`; an error if that event was trimmed.
 ///
 /// `first_seq` has no index, but it grows with the primary key, so a binary search finds it.
 fn start(connection: &Connection, from: Seq) -> Result<i64, HotError> {
@@ -159,13 +205,8 @@ pub(crate) fn heads(
     connection: &Connection,
     request: &ScanRequest,
 ) -> Result<Vec<(Seq, BatchHeader)>, HotError> {
-    let mut statement = connection.prepare_cached(HEADS)?;
-    let mut rows = statement.query([start(connection, request.from_seq)?])?;
     let mut heads = Vec::new();
-    while let Some(row) = rows.next()?
-        && first_of(row)? < request.to_seq_exclusive
-    {
-        let (_, mut next, _, headers) = entry(row)?;
+    appends(connection, request, |(_, mut next, _, headers)| {
         for header in headers {
             let first_seq = next;
             next = first_seq.advanced_by(header.rows);
@@ -174,12 +215,13 @@ pub(crate) fn heads(
                 heads.push((first_seq, header));
             }
         }
-    }
+        Ok(true)
+    })?;
     Ok(heads)
 }
 
-/// Decodes a row of `HEADS`: entry, first event, exclusive end, headers.
-pub(crate) fn entry(row: &Row<'_>) -> Result<(Lsn, Seq, Seq, Vec<BatchHeader>), HotError> {
+/// Decodes a row of `HEADS`.
+pub(crate) fn entry(row: &Row<'_>) -> Result<Entry, HotError> {
     let lsn = Lsn(row.get::<_, i64>(0)?.cast_unsigned());
     let first = first_of(row)?;
     let end = Seq(first.0 + row.get::<_, i64>(2)?.cast_unsigned());
@@ -190,11 +232,11 @@ pub(crate) fn entry(row: &Row<'_>) -> Result<(Lsn, Seq, Seq, Vec<BatchHeader>), 
 /// Adds an entry's matching batches; returns the bytes that were read.
 fn visit(
     connection: &Connection,
-    row: &Row<'_>,
+    entry: Entry,
     request: &ScanRequest,
     page: &mut ScanPage,
 ) -> Result<usize, HotError> {
-    let (lsn, first, end, headers) = entry(row)?;
+    let (lsn, first, end, headers) = entry;
     page.next_seq = page.next_seq.max(end.min(request.to_seq_exclusive));
     if end <= request.from_seq || !headers.iter().any(|header| request.may_match(header)) {
         return Ok(0);

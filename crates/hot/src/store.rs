@@ -18,7 +18,7 @@ use crate::{HotError, Outline, meta, outline, reader, writer};
 /// "WSHD": marks the file as ours.
 const APPLICATION_ID: i32 = 0x5753_4844;
 const VERSION: i32 = 3;
-/// Of a new file; those of earlier releases have 16 KiB. A small commit writes two to six pages.
+/// Of a new file; those of earlier releases have 16 KiB. A small commit writes one to six pages.
 const PAGE_BYTES: u32 = 4 << 10;
 /// A write-ahead log that has grown beyond this is cut back when it is reused.
 const WAL_BYTES_MAX: u32 = 32 << 20;
@@ -106,6 +106,11 @@ impl Store {
     /// Appends entries; `done` is called when they are durable. Calls are carried out in order.
     pub fn append(&self, records: Vec<LogRecord>, done: Done) {
         self.inner.queue.push(Write::Append(records), done);
+    }
+
+    /// Saves most small commits a page from now on. No release up to 0.1.3 may open the file afterwards.
+    pub fn defer_heads(&self) {
+        self.inner.queue.defer_heads();
     }
 
     /// Removes entries from `lsn` on, which conflict with a new leader's.

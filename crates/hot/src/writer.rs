@@ -3,6 +3,9 @@
 //! An entry's `first_seq` is the sum of the rows before it. Truncation frees its numbers; a purge records
 //! the first remaining number, so numbering survives an empty log.
 //!
+//! A head costs a small commit one more page, so those of the last few appends may be deferred. `heads` then
+//! has a prefix of the log, and readers derive the rest from the payloads.
+//!
 //! A full disk rolls the transaction back and the store continues. Any other I/O failure poisons the store,
 //! because the state on disk is then unknown.
 
@@ -13,11 +16,52 @@ use std::time::Duration;
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 use rusqlite::{Connection, OptionalExtension as _, params};
-use watershed_schema::{LogRecord, Lsn, Seq};
+use watershed_schema::{EntryKind, LogRecord, Lsn, Seq};
 
 use crate::entry::{Head, checksum};
 use crate::space::Space;
 use crate::{HotError, meta, reader};
+
+/// The most appends whose heads are deferred, and their bytes.
+const DEFERRED_MAX: usize = 16;
+const DEFERRED_BYTES_MAX: usize = 64 << 10;
+
+/// The end of the log.
+#[derive(Clone, Copy)]
+struct Tail {
+    next_seq: Seq,
+    may_defer: bool,
+    /// At least the number of appends without a head.
+    deferred: usize,
+    deferred_bytes: usize,
+}
+
+impl Tail {
+    fn append(&mut self, connection: &Connection, record: &LogRecord) -> Result<(), HotError> {
+        let (head, bytes) = (
+            Head::of(record)?,
+            self.deferred_bytes + record.payload.len(),
+        );
+        let fits = self.deferred < DEFERRED_MAX && bytes <= DEFERRED_BYTES_MAX;
+        if self.may_defer && fits && record.kind == EntryKind::Append {
+            (self.deferred, self.deferred_bytes) = (self.deferred + 1, bytes);
+        } else {
+            self.write_heads(connection)?;
+            insert_head(connection, record.lsn, self.next_seq, &head)?;
+        }
+        self.next_seq.0 += head.rows;
+        insert(connection, record)
+    }
+
+    fn write_heads(&mut self, connection: &Connection) -> Result<(), HotError> {
+        if self.deferred > 0 {
+            let write = |lsn, first, head| insert_head(connection, lsn, first, &head);
+            reader::deferred(connection, reader::END, write)?;
+            (self.deferred, self.deferred_bytes) = (0, 0);
+        }
+        Ok(())
+    }
+}
 
 /// Called once, after the commit is on disk or has failed.
 pub type Done = Box<dyn FnOnce(Result<(), HotError>) + Send>;
@@ -49,6 +93,7 @@ impl Write {
 struct State {
     waiting: VecDeque<(Write, Done)>,
     bytes: usize,
+    may_defer: bool,
     closed: bool,
     poisoned: Option<String>,
 }
@@ -99,6 +144,10 @@ impl Queue {
         })
     }
 
+    pub(crate) fn defer_heads(&self) {
+        self.state().may_defer = true;
+    }
+
     pub(crate) fn close(&self) {
         self.state().closed = true;
         self.wake.notify_one();
@@ -124,17 +173,19 @@ impl Queue {
 }
 
 /// Runs until the queue is closed and empty.
-pub(crate) fn run(
-    mut connection: Connection,
-    mut space: Space,
-    mut next_seq: Seq,
-    queue: &Arc<Queue>,
-) {
+pub(crate) fn run(mut connection: Connection, mut space: Space, next_seq: Seq, queue: &Arc<Queue>) {
+    let mut tail = Tail {
+        next_seq,
+        may_defer: false,
+        deferred: DEFERRED_MAX,
+        deferred_bytes: 0,
+    };
     space.step(&connection, true);
     while let Some(group) = queue.take(space.pause()) {
         watershed_supervision::inject("log-writer");
         let (writes, dones): (Vec<_>, Vec<_>) = group.into_iter().unzip();
-        let result = commit(&mut connection, &writes, next_seq)
+        tail.may_defer = queue.state().may_defer;
+        let result = commit(&mut connection, &writes, tail)
             .and_then(|reached| space.files.check().map(|()| reached));
         if let Err(error) = &result
             && !matches!(error, HotError::DiskFull | HotError::Invalid { .. })
@@ -142,7 +193,7 @@ pub(crate) fn run(
             queue.poison(error);
         }
         if let Ok(reached) = result {
-            next_seq = reached;
+            tail = reached;
         }
         dones
             .into_iter()
@@ -157,32 +208,35 @@ pub(crate) fn run(
     }
 }
 
-fn commit(
-    connection: &mut Connection,
-    writes: &[Write],
-    mut next_seq: Seq,
-) -> Result<Seq, HotError> {
+fn commit(connection: &mut Connection, writes: &[Write], mut tail: Tail) -> Result<Tail, HotError> {
     let transaction = connection.transaction()?;
     for write in writes {
+        if !matches!(
+            write,
+            Write::Append(_) | Write::PutMeta(..) | Write::Scrub(_)
+        ) {
+            tail.write_heads(&transaction)?;
+        }
         match write {
             Write::Append(records) => {
                 for record in records {
-                    next_seq = insert(&transaction, record, next_seq)?;
+                    tail.append(&transaction, record)?;
                 }
             }
-            Write::TruncateFrom(lsn) => next_seq = truncate(&transaction, *lsn, next_seq)?,
-            Write::PurgeUpto(lsn) => purge(&transaction, *lsn, next_seq)?,
+            Write::TruncateFrom(lsn) => {
+                tail.next_seq = truncate(&transaction, *lsn, tail.next_seq)?;
+            }
+            Write::PurgeUpto(lsn) => purge(&transaction, *lsn, tail.next_seq)?,
             Write::PutMeta(key, value) => meta::put(&transaction, key, value)?,
-            Write::Install(base, values) => next_seq = install(&transaction, *base, values)?,
+            Write::Install(base, values) => tail.next_seq = install(&transaction, *base, values)?,
             Write::Scrub(_) => {}
         }
     }
     transaction.commit()?;
-    Ok(next_seq)
+    Ok(tail)
 }
 
-fn insert(connection: &Connection, record: &LogRecord, first_seq: Seq) -> Result<Seq, HotError> {
-    let head = Head::of(record)?;
+fn insert(connection: &Connection, record: &LogRecord) -> Result<(), HotError> {
     let (lsn, kind) = (record.lsn.0.cast_signed(), record.kind as u8);
     let crc = checksum(record.lsn, record.term, kind, &record.payload);
     let mut statement = connection.prepare_cached(
@@ -195,12 +249,21 @@ fn insert(connection: &Connection, record: &LogRecord, first_seq: Seq) -> Result
         crc,
         &record.payload[..]
     ])?;
+    Ok(())
+}
+
+fn insert_head(
+    connection: &Connection,
+    lsn: Lsn,
+    first_seq: Seq,
+    head: &Head,
+) -> Result<(), HotError> {
     let mut statement = connection.prepare_cached(
         "INSERT INTO heads (lsn, first_seq, rows, min_ts, max_ts, types, head) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)",
     )?;
     let (first, rows) = (first_seq.0.cast_signed(), head.rows.cast_signed());
     statement.execute(params![
-        lsn,
+        lsn.0.cast_signed(),
         first,
         rows,
         head.min_ts,
@@ -208,7 +271,7 @@ fn insert(connection: &Connection, record: &LogRecord, first_seq: Seq) -> Result
         head.types,
         head.encode()
     ])?;
-    Ok(Seq(first_seq.0 + head.rows))
+    Ok(())
 }
 
 /// The first sequence number of the entries from `lsn` on.

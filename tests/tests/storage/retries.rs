@@ -115,7 +115,7 @@ async fn replica_that_caught_up_by_a_snapshot_recognises_retries() {
 
 fn holds_no_events(shards: &Path) -> bool {
     let script = "import sqlite3, sys\n\
-        rows = lambda file: sqlite3.connect(file).execute('SELECT sum(rows) FROM heads').fetchone()[0]\n\
+        rows = lambda file: sqlite3.connect(file).execute('SELECT count(*) FROM log LEFT JOIN heads USING (lsn) WHERE rows IS NOT 0').fetchone()[0]\n\
         sys.exit(any(map(rows, sys.argv[1:])))";
     let files = (0..4).map(|shard| shards.join(format!("shard-{shard}.db")));
     let mut python = std::process::Command::new("python3");

@@ -53,6 +53,11 @@ impl ReplicaManager {
                 .shard(shard, &self.control.founders(shard))
                 .await?;
         }
+        if view.minimum.revision >= watershed_cluster::HEADS_REVISION {
+            for replica in self.opening.local.replicas() {
+                replica.store.defer_heads();
+            }
+        }
         for shard in view.shards_of(me) {
             if let Some(group) = self.opening.local.group(GroupId::of_shard(shard)) {
                 group.set_replica_count(view.replicas_of(shard).len());

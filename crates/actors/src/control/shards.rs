@@ -129,15 +129,39 @@ impl Shards {
 
     async fn route(
         &self,
-        mut batch: Arc<EventBatch>,
+        batch: Arc<EventBatch>,
         permit: &Arc<Permit>,
     ) -> Result<Appended, AppendError> {
         let (routing, generation) = self.routing();
         let history = routing.history(batch.tenant());
+        let Some(shard) = history[0].layout.single().filter(|_| history.len() == 1) else {
+            // Boxed, so that the task of a tenant with one shard is small.
+            return Box::pin(self.route_parts(&history, generation, batch, permit)).await;
+        };
+        let piece = Piece {
+            batch: Arc::clone(&batch),
+            generation,
+            permit: Arc::clone(permit),
+        };
+        match self.get(shard).append(piece).await {
+            Err(AppendError::Rerouted { generation, .. }) => {
+                self.reroute(shard, generation, batch, permit).await
+            }
+            done => done,
+        }
+    }
+
+    async fn route_parts(
+        &self,
+        history: &[Period],
+        generation: u64,
+        mut batch: Arc<EventBatch>,
+        permit: &Arc<Permit>,
+    ) -> Result<Appended, AppendError> {
         let now = &history[history.len() - 1].layout;
         let mut total = Appended::default();
         loop {
-            let known = self.known_elsewhere(&history, &batch).await?;
+            let known = self.known_elsewhere(history, &batch).await?;
             if known.is_empty() {
                 break;
             }

@@ -98,6 +98,10 @@ impl Local {
         self.0.open.read().groups.get(&id).cloned()
     }
 
+    pub(crate) fn live_leader(&self, id: GroupId) -> Option<NodeId> {
+        self.0.open.read().groups.get(&id)?.live_leader()
+    }
+
     pub(crate) fn replica(&self, shard: ShardId) -> Option<Replica> {
         self.0.open.read().replicas.get(&shard).cloned()
     }

@@ -111,7 +111,7 @@ impl Route {
 
     /// The leader that the local replica is in contact with.
     pub(crate) fn live_leader(&self) -> Option<NodeId> {
-        self.group()?.live_leader()
+        self.local.live_leader(self.id)
     }
 
     pub(crate) fn is_reachable(&self, node: NodeId) -> bool {

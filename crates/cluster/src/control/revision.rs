@@ -12,7 +12,7 @@
 //! | 3 | 0.1.2 | the pointers of the lake's tables, retention without a lake |
 //! | 4 | 0.1.2 | the series and ids of metric points |
 //! | 5 | 0.1.3 | generations of the routing, more shards, balanced placement, sleeping groups, ids of actions within their target, deletion of traces, policies, usage, deletion by a search |
-//! | 6 | 0.1.4 | deletions as jobs, the operator's policy of a tenant, ids of meters, sampling by trace states, `template:` in rules, joined forwards |
+//! | 6 | 0.1.4 | deletions as jobs, the operator's policy of a tenant, ids of meters, sampling by trace states, `template:` in rules, joined forwards, deferred heads |
 
 use std::io;
 
@@ -54,6 +54,8 @@ pub const METERS_REVISION: u32 = 6;
 pub const DELETION_JOBS_REVISION: u32 = 6;
 /// The minimum that forwarding several appends in one message needs: an older leader would refuse it.
 pub const FORWARDS_REVISION: u32 = 6;
+/// The minimum that deferred heads in a shard's file need: a node that went back would overlook their events.
+pub const HEADS_REVISION: u32 = 6;
 
 /// The minimum of a cluster whose oldest node has this revision; `None` before release 0.1.2.
 #[must_use]
