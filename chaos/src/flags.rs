@@ -54,6 +54,9 @@ pub(crate) struct Flags {
     /// Delete an actor without events every few seconds, so that logs are trimmed and replicas catch up by snapshots.
     #[arg(long)]
     deletions: bool,
+    /// Let shards remember only 100 ids, as if they were busy: retries and starts then rely on the hashes of requests.
+    #[arg(long)]
+    few_ids: bool,
     /// Grow to 16 shards and spread tenants during the load.
     #[arg(long)]
     reroute: bool,
@@ -182,6 +185,10 @@ impl Flags {
                 high_volume: vec!["globex".to_owned()],
                 own_tables: self.own_tables.clone(),
                 fail_points: FailPoints {
+                    always: Vec::from_iter(
+                        self.few_ids
+                            .then(|| "dedupe::ids_min=return(100)".to_owned()),
+                    ),
                     drawn_from,
                     reroutes: self.reroute,
                     has_own_tables: !self.own_tables.is_empty(),

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use futures::future::join_all;
 use tokio::time::sleep;
 
 use super::otlp::{Exporter, spans};
@@ -13,6 +14,8 @@ use super::{BATCH, Load, Shared};
 use crate::random::Random;
 
 const STREAM: u64 = 1 << 8;
+/// One batch in so many is sent as concurrent requests of one event.
+const SINGLE_ONCE_IN: u64 = 5;
 const DEADLINE: Duration = Duration::from_secs(5);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// The greatest age of a batch that is sent once more; well within the deduplication window.
@@ -59,40 +62,56 @@ impl Sender {
         while !self.has_to_stop() && self.left >= BATCH {
             let ids = self.next..self.next + BATCH;
             (self.next, self.left) = (ids.end, self.left - BATCH);
-            self.batch(ids).await;
+            let requests = match self.random.once_in(SINGLE_ONCE_IN) {
+                true => Vec::from_iter(ids.map(|id| id..id + 1)),
+                false => vec![ids],
+            };
+            self.deliver(requests).await;
             sleep(pause).await;
         }
     }
 
-    async fn batch(&mut self, ids: Range<u64>) {
-        let number = self
-            .shared
-            .history
-            .sent(&self.tenant, ids.clone(), self.shared.clock.us());
-        let sent_at = Instant::now();
-        let gives_up = self.random.once_in(self.give_up_once_in);
-        while !self.send(ids.clone()).await {
-            if gives_up || self.has_to_stop() {
-                return;
-            }
-            sleep(RETRY_PAUSE).await;
-        }
-        self.shared
-            .history
-            .acknowledged(number, self.shared.clock.us());
+    /// Sends the requests at once, and now and then one of them or an earlier one again.
+    async fn deliver(&mut self, requests: Vec<Range<u64>>) {
+        let (sent_at, seed) = (Instant::now(), self.shared.seed);
+        let requests = requests.into_iter().map(|ids| {
+            let random = Random::new(seed ^ ids.start, STREAM);
+            self.until_acknowledged(ids, random)
+        });
+        let acknowledged = join_all(requests).await;
         self.recent.retain(|(at, _)| at.elapsed() < LATE_RETRY_MAX);
+        let Some(ids) = acknowledged.into_iter().flatten().next_back() else {
+            return;
+        };
         self.recent.push_back((sent_at, ids.clone()));
         if self.random.once_in(self.again_once_in) {
             self.shared.resent.fetch_add(1, Ordering::Relaxed);
             let earlier = self.recent[self.random.place(self.recent.len())].1.clone();
             let ids = if self.random.once_in(2) { ids } else { earlier };
-            self.send(ids).await;
+            let node = self.random.place(self.exporters.len());
+            self.send(node, ids).await;
         }
     }
 
-    /// To any node, whether or not it could be reached last time.
-    async fn send(&mut self, ids: Range<u64>) -> bool {
-        let node = self.random.place(self.exporters.len());
+    /// To any node, whether or not it could be reached last time. `None` if it is given up.
+    async fn until_acknowledged(&self, ids: Range<u64>, mut random: Random) -> Option<Range<u64>> {
+        let Shared { history, clock, .. } = &*self.shared;
+        let number = history.sent(&self.tenant, ids.clone(), clock.us());
+        let gives_up = random.once_in(self.give_up_once_in);
+        while !self
+            .send(random.place(self.exporters.len()), ids.clone())
+            .await
+        {
+            if gives_up || self.has_to_stop() {
+                return None;
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+        history.acknowledged(number, clock.us());
+        Some(ids)
+    }
+
+    async fn send(&self, node: usize, ids: Range<u64>) -> bool {
         let sent = self.exporters[node]
             .send(spans(ids, self.shared.times), DEADLINE)
             .await;
