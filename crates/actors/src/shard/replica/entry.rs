@@ -136,7 +136,7 @@ mod tests {
 
     use super::*;
 
-    /// One event for each letter. The shared part names the request, and `!` lacks its type.
+    /// One event for each character. The shared part names the request, and `!` lacks its type.
     fn request(tenant: &str, ids: &str, bytes: usize) -> Arc<EventBatch> {
         let mut batch = BatchBuilder::new(TenantId::new(tenant).unwrap(), 0);
         let shared = batch.shared(|row| row.str(Column::BatchId, ids));
