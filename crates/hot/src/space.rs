@@ -29,6 +29,10 @@ const TIGHT_WAL_BYTES: u64 = 128 << 10;
 const CHECKPOINT_BYTES: u64 = 16 << 20;
 /// The space released in one step, which an append may have to wait for.
 const STEP_BYTES_MAX: u64 = 2 << 20;
+/// Its time: SQLite may search all free pages for each one that it releases.
+const STEP_TIME: Duration = Duration::from_millis(20);
+/// The released space at which the file is cut, which takes the file system a time in proportion.
+const CUT_BYTES: u64 = 64 << 20;
 /// A file is rebuilt in memory, and only if it holds no more than this.
 const REBUILD_BYTES_MAX: u64 = 64 << 20;
 /// The longest wait of a checkpoint for readers.
@@ -108,7 +112,8 @@ impl Space {
         }
         if self.is_shrinking {
             self.is_shrinking = self.shrink(connection)?;
-            if !self.is_shrinking {
+            let bytes = number(connection, "page_count")? * number(connection, "page_size")?;
+            if !self.is_shrinking || self.files.main_bytes() > bytes + CUT_BYTES {
                 self.checkpoint(connection)?;
             }
         }
@@ -170,10 +175,18 @@ impl Space {
         }
         // Pages that are moved pass through the write-ahead log.
         let pages = ((available / 8).min(STEP_BYTES_MAX) / number(connection, "page_size")?).max(1);
-        let mut statement = connection.prepare(&format!("PRAGMA incremental_vacuum({pages})"))?;
-        let mut released = statement.query([])?;
-        while released.next()?.is_some() {}
-        Ok(free > pages)
+        let (transaction, end) = (
+            connection.unchecked_transaction()?,
+            Instant::now() + STEP_TIME,
+        );
+        {
+            let mut statement =
+                connection.prepare(&format!("PRAGMA incremental_vacuum({pages})"))?;
+            let mut released = statement.query([])?;
+            while released.next()?.is_some() && Instant::now() < end {}
+        }
+        transaction.commit()?;
+        Ok((1..free).contains(&number(connection, "freelist_count")?))
     }
 
     /// Moves the write-ahead log into the file and truncates both; `false` if space is short or readers are in the way.

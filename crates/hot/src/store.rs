@@ -135,7 +135,8 @@ impl Store {
         receiver.recv().map_err(|_gone| HotError::Closed)?
     }
 
-    /// Like [`Store::purge_upto_inclusive`], without waiting.
+    /// Like [`Store::purge_upto_inclusive`], without waiting. Later writes may be done first, and the
+    /// oldest entries go first.
     pub fn purge(&self, lsn: Lsn, done: Done) {
         self.inner.queue.push(Write::PurgeUpto(lsn), done);
     }

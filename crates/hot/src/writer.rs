@@ -6,6 +6,8 @@
 //! A head costs a small commit one more page, so those of the last few appends may be deferred. `heads` then
 //! has a prefix of the log, and readers derive the rest from the payloads.
 //!
+//! Deleting an entry reads all its pages, so a purge takes small steps between the other writes.
+//!
 //! A full disk rolls the transaction back and the store continues. Any other I/O failure poisons the store,
 //! because the state on disk is then unknown.
 
@@ -25,6 +27,9 @@ use crate::{HotError, meta, reader};
 /// The most appends whose heads are deferred, and their bytes.
 const DEFERRED_MAX: usize = 16;
 const DEFERRED_BYTES_MAX: usize = 64 << 10;
+
+/// The entries that one step of a purge deletes, which an append may have to wait for.
+const PURGE_STEP_BYTES: i64 = 8 << 20;
 
 /// The end of the log.
 #[derive(Clone, Copy)]
@@ -167,8 +172,19 @@ impl Queue {
         (!taken.is_empty() || !state.closed).then_some(taken)
     }
 
-    fn poison(&self, error: &HotError) {
-        self.state().poisoned = Some(error.to_string());
+    /// Runs a write. After one with an unknown outcome it runs no other.
+    fn unless_poisoned<T>(
+        &self,
+        write: impl FnOnce() -> Result<T, HotError>,
+    ) -> Result<T, HotError> {
+        if let Some(reason) = &self.state().poisoned {
+            return Err(HotError::Poisoned(reason.clone()));
+        }
+        write().inspect_err(|error| {
+            if !matches!(error, HotError::DiskFull | HotError::Invalid { .. }) {
+                self.state().poisoned = Some(error.to_string());
+            }
+        })
     }
 }
 
@@ -181,31 +197,71 @@ pub(crate) fn run(mut connection: Connection, mut space: Space, next_seq: Seq, q
         deferred_bytes: 0,
     };
     space.step(&connection, true);
-    while let Some(group) = queue.take(space.pause()) {
+    let (mut purges, mut has_purged) = (VecDeque::new(), false);
+    let mut pause = space.pause();
+    while let Some(group) = queue.take(pause) {
         watershed_supervision::inject("log-writer");
-        let (writes, dones): (Vec<_>, Vec<_>) = group.into_iter().unzip();
         tail.may_defer = queue.state().may_defer;
-        let result = commit(&mut connection, &writes, tail)
-            .and_then(|reached| space.files.check().map(|()| reached));
-        if let Err(error) = &result
-            && !matches!(error, HotError::DiskFull | HotError::Invalid { .. })
-        {
-            queue.poison(error);
-        }
-        if let Ok(reached) = result {
-            tail = reached;
-        }
-        dones
-            .into_iter()
-            .for_each(|done| done(result.clone().map(drop)));
-        for write in &writes {
-            if let Write::Scrub(lsn) = write {
-                space.request_scrub(*lsn);
+        let (mut writes, mut dones) = (Vec::new(), Vec::new());
+        for (write, done) in group {
+            match write {
+                Write::PurgeUpto(lsn) => purges.push_back((lsn, done)),
+                Write::Scrub(lsn) => space.request_scrub(lsn),
+                write => {
+                    has_purged |= matches!(write, Write::Install(..));
+                    writes.push(write);
+                    dones.push(done);
+                }
             }
         }
-        let purges = |write: &Write| matches!(write, Write::PurgeUpto(_) | Write::Install(..));
-        space.step(&connection, writes.iter().any(purges));
+        let mut write = |connection: &mut Connection, writes: &[Write]| {
+            let reached = commit(connection, writes, tail)?;
+            space.files.check()?;
+            tail = reached;
+            Ok(())
+        };
+        let result = queue.unless_poisoned(|| write(&mut connection, &writes));
+        dones.into_iter().for_each(|done| done(result.clone()));
+        if let Some((last, done)) = purges.pop_front() {
+            let reached = queue.unless_poisoned(|| {
+                let step = purge_step(&connection, last)?;
+                write(&mut connection, &[Write::PurgeUpto(step)]).map(|()| step)
+            });
+            match reached {
+                Ok(step) if step < last => purges.push_front((last, done)),
+                ended => done(ended.map(drop)),
+            }
+            has_purged = true;
+        }
+        // Shrinking the file earlier would move pages that are about to be deleted.
+        space.step(
+            &connection,
+            purges.is_empty() && std::mem::take(&mut has_purged),
+        );
+        pause = if purges.is_empty() {
+            space.pause()
+        } else {
+            Some(Duration::ZERO)
+        };
     }
+    purges
+        .into_iter()
+        .for_each(|(_, done)| done(Err(HotError::Closed)));
+}
+
+/// The last entry of the next step of a purge up to `last`.
+fn purge_step(connection: &Connection, last: Lsn) -> Result<Lsn, HotError> {
+    const SIZES: &str = "SELECT lsn, length(payload) FROM log WHERE lsn <= ?1 ORDER BY lsn";
+    let mut statement = connection.prepare_cached(SIZES)?;
+    let (mut rows, mut bytes) = (statement.query([last.0.cast_signed()])?, 0);
+    while let Some(row) = rows.next()? {
+        let (lsn, size): (i64, i64) = row.try_into()?;
+        bytes += size.max(1 << 10);
+        if bytes >= PURGE_STEP_BYTES {
+            return Ok(Lsn(lsn.cast_unsigned()));
+        }
+    }
+    Ok(last)
 }
 
 fn commit(connection: &mut Connection, writes: &[Write], mut tail: Tail) -> Result<Tail, HotError> {

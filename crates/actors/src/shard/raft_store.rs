@@ -161,6 +161,17 @@ impl ReplicaStore for GroupStore {
         }
     }
 
+    fn begin_purge(&self, lsn_inclusive: Lsn) -> io::Result<()> {
+        let disk = Arc::downgrade(&self.0);
+        let ended = move |result| {
+            if let (Err(HotError::DiskFull), Some(disk)) = (result, disk.upgrade()) {
+                disk.enqueue(Write::Purge(lsn_inclusive), Box::new(drop));
+            }
+        };
+        self.0.store.purge(lsn_inclusive, Box::new(ended));
+        Ok(())
+    }
+
     fn records(
         &self,
         from: Lsn,

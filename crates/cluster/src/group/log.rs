@@ -263,10 +263,11 @@ impl RaftLogStorage<Types> for Log {
         durable(|done| self.store.truncate_from(from, done)).await
     }
 
-    /// openraft handles no message of this group until the entries are deleted.
+    /// openraft handles no message of this group meanwhile, not even a heartbeat, so this does not wait
+    /// until the entries are deleted.
     async fn purge(&mut self, upto: Position) -> io::Result<()> {
         put(&*self.store, PURGED, json(&upto)).await?;
         self.fresh.purge(upto.index);
-        self.store.purge_upto(Lsn(upto.index))
+        self.store.begin_purge(Lsn(upto.index))
     }
 }

@@ -25,6 +25,14 @@ pub trait ReplicaStore: Send + Sync + 'static {
     /// When the disk fails.
     fn purge_upto(&self, lsn_inclusive: Lsn) -> io::Result<()>;
 
+    /// Like [`Self::purge_upto`], but it may return first, and go on between later writes.
+    ///
+    /// # Errors
+    /// When the disk fails. A later write may report that instead.
+    fn begin_purge(&self, lsn_inclusive: Lsn) -> io::Result<()> {
+        self.purge_upto(lsn_inclusive)
+    }
+
     /// Restarts the log after a snapshot. In one step, durable when `done` is called: entries up to and including
     /// `base.lsn` are gone, the first event behind it has the number `base.next_seq`, and `values` are kept beside
     /// the log. Entries behind `base.lsn` stay; MUST fail when their numbers do not continue from `base.next_seq`.

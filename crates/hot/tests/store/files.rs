@@ -215,3 +215,32 @@ fn outlines_match_the_appends_and_end_at_any_other_entry() {
     let runs = [1, 3, 4, 6].map(|from| store.run_of_appends(Lsn(from), Lsn(9)).unwrap());
     assert_eq!(runs, [Some((Lsn(3), Term(1))), None, None, None]);
 }
+
+#[test]
+fn append_waits_for_one_step_of_a_long_purge() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = open(folder.path());
+    write(&store, (1..=400).map(filler).collect()).unwrap();
+    let (sender, receiver) = mpsc::channel();
+    let (first, second, purged) = (store.clone(), store.clone(), sender.clone());
+    // A callback runs on the writer's thread, so each of these is queued before its next step.
+    let report = Box::new(move |_| {
+        let oldest = second.records(Lsn(0), Lsn(999), 0).unwrap()[0].lsn;
+        sender.send(Ok(Some(oldest))).unwrap();
+    });
+    let begin = move |_| {
+        first.purge(
+            Lsn(400),
+            Box::new(move |done| purged.send(done.map(|()| None)).unwrap()),
+        );
+        let next = first.clone();
+        first.append(
+            vec![simple(402)],
+            Box::new(move |_| next.append(vec![simple(403)], report)),
+        );
+    };
+    store.append(vec![simple(401)], Box::new(begin));
+    assert_eq!(Vec::from_iter(receiver), [Ok(Some(Lsn(85))), Ok(None)]);
+    let left = store.records(Lsn(0), Lsn(999), usize::MAX).unwrap();
+    assert_eq!(left, [401, 402, 403].map(simple));
+}

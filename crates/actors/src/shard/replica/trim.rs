@@ -43,12 +43,28 @@ impl Replica {
 
     /// Purges the log up to `last`; readers learn of it first.
     pub(crate) async fn trim(&self, last: Age) {
+        self.extend_horizon(last.tail).await;
         self.committed.trimmed(last.tail);
         match self.group.purge_upto(last.lsn).await {
             Ok(()) => self.committed.state().ages.forget(last.lsn),
             Err(error) => {
                 tracing::warn!(%error, lsn = %last.lsn, "trimming failed and will be retried");
             }
+        }
+    }
+
+    /// Reads the headers that the snapshot would read while no entry is applied.
+    async fn extend_horizon(&self, end: Seq) {
+        if self.durable(end).await.is_err() {
+            return;
+        }
+        let (horizon, store) = (self.committed.state().horizon.clone(), self.store.clone());
+        let extended = tokio::task::spawn_blocking(move || horizon.extended(&store, end)).await;
+        let mut state = self.committed.state();
+        if let Ok(extended) = extended
+            && extended.below() > state.horizon.below()
+        {
+            state.horizon = extended;
         }
     }
 
