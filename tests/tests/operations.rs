@@ -16,3 +16,4 @@ mod rolling;
 mod small_requests;
 mod starts;
 mod supervision;
+mod tail;

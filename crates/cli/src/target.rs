@@ -97,10 +97,14 @@ impl NodeAddress {
 
 impl Target {
     pub(crate) async fn connect(&self) -> Result<Client, Failure> {
+        Ok(self.builder()?.connect().await?)
+    }
+
+    pub(crate) fn builder(&self) -> Result<ClientBuilder, Failure> {
         let mut builder = self.node.builder()?;
         if let Some(tenant) = &self.tenant {
             builder = builder.tenant(tenant);
         }
-        Ok(builder.connect().await?)
+        Ok(builder)
     }
 }

@@ -92,7 +92,7 @@ impl Node {
             .to_string()
     }
 
-    fn command(&self) -> Command {
+    pub(crate) fn command(&self) -> Command {
         let mut command = Command::new(&self.binary);
         for (name, value) in &self.settings {
             command.env(format!("WATERSHED_{}", name.to_uppercase()), value);

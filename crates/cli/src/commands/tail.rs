@@ -84,7 +84,12 @@ enum Format {
 
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     let cursor: Cursor = start(&flags.from)?;
-    let client = flags.target.connect().await?;
+    let client = flags
+        .target
+        .builder()?
+        .on_error(live::note_interruption)
+        .connect()
+        .await?;
     let filter = Filter {
         topics: flags.topics,
         event_types: flags.types,

@@ -1,11 +1,35 @@
 //! `watershed tail --sql`: a live query's rows as its windows close.
 
+use std::time::Duration;
+
 use futures::TryStreamExt as _;
-use watershed_client::{Client, LiveQuery, LiveRows, Start};
+use watershed_client::{Client, Error, LiveQuery, LiveRows, LiveStream, Start};
 
 use crate::hint;
 use crate::out::{self, Failure};
 use crate::render::{Format, Layout, Printer};
+
+const RETRY: Duration = Duration::from_millis(500);
+
+pub(super) fn note_interruption(error: &Error) {
+    out::print_note(&format!("interrupted, trying again: {error}"));
+}
+
+/// Starts the query once the node can serve it. From then on the client reconnects by itself.
+async fn open(client: &Client, query: LiveQuery) -> Result<LiveStream, Error> {
+    let mut is_noted = false;
+    loop {
+        match client.live(query.clone()).await {
+            Err(Error::Status(status)) if status.code() == tonic::Code::Unavailable => {
+                if !std::mem::replace(&mut is_noted, true) {
+                    note_interruption(&Error::Status(status));
+                }
+                tokio::time::sleep(RETRY).await;
+            }
+            opened => return opened,
+        }
+    }
+}
 
 /// Prints rows until there were `left` of them.
 pub(super) async fn run(
@@ -14,7 +38,7 @@ pub(super) async fn run(
     as_json: bool,
     mut left: u64,
 ) -> Result<(), Failure> {
-    let mut rows = client.live(query).await?;
+    let mut rows = open(client, query).await?;
     let format = if as_json {
         Format::Ndjson
     } else {
