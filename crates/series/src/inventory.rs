@@ -3,12 +3,13 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
+use foldhash::fast::RandomState;
 use serde::{Deserialize, Serialize};
-use watershed_promql::{Labels, NAME};
-use xxhash_rust::xxh3::{Xxh3Default, xxh3_64};
+use watershed_promql::{Label, Labels, Matcher, NAME};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use crate::Metric;
 use crate::metric::{BUCKET, COUNT, SUM};
+use crate::{LabelIndex, Metric};
 
 /// The memory of a hash in a set, and of a counted text besides its characters.
 const HASH_BYTES: usize = 20;
@@ -122,7 +123,7 @@ pub struct Cardinality {
 
 #[derive(Debug, Default)]
 struct Values {
-    hashes: HashSet<u64>,
+    hashes: HashSet<u64, RandomState>,
     bytes: usize,
     series: HashMap<Box<str>, usize>,
 }
@@ -130,40 +131,89 @@ struct Values {
 /// Counts series by their hashes, so that it takes far less memory than they do.
 #[derive(Debug, Default)]
 pub struct Census {
-    series: HashSet<u64>,
+    series: HashSet<u64, RandomState>,
     labels: HashMap<Box<str>, Values>,
     bytes: usize,
+}
+
+/// The hash of a series is the sum of those of its labels, so the shared ones are hashed once.
+fn label_hash((name, value): &Label) -> u64 {
+    xxh3_64_with_seed(value.as_bytes(), xxh3_64(name.as_bytes()))
+}
+
+fn labels_hash(labels: &Labels) -> u64 {
+    labels.iter().map(label_hash).fold(0, u64::wrapping_add)
 }
 
 impl Census {
     /// Counts a series, unless it was counted before.
     pub fn add(&mut self, labels: &Labels) {
-        let mut hash = Xxh3Default::new();
-        for text in labels.iter().flat_map(|(name, value)| [name, value]) {
-            hash.update(text.as_bytes());
-            hash.update(&[0xff]);
+        if self.series.insert(labels_hash(labels)) {
+            self.bytes += HASH_BYTES;
+            labels.iter().for_each(|label| self.count(label, 1));
         }
-        if !self.series.insert(hash.digest()) {
-            return;
-        }
-        self.bytes += HASH_BYTES;
-        for (name, value) in labels.iter() {
-            if !self.labels.contains_key(&**name) {
-                self.bytes += size_of::<Values>() + ENTRY_BYTES + name.len();
-                self.labels.insert((**name).into(), Values::default());
-            }
-            let Some(values) = self.labels.get_mut(&**name) else {
-                continue;
+    }
+
+    /// The same for series of an index that the matchers have selected, without putting them together.
+    ///
+    /// # Errors
+    /// Those of `allow`, which gets the added memory as it grows.
+    pub fn add_indexed<E>(
+        &mut self,
+        index: &LabelIndex,
+        mut series: Vec<usize>,
+        matchers: &[Matcher],
+        mut allow: impl FnMut(usize) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let hashes = Vec::from_iter(index.labels().iter().map(label_hash));
+        let (mut counts, mut allowed) = (vec![0; hashes.len()], self.bytes);
+        series.sort_by_key(|at| index.kind(*at).0);
+        for alike in series.chunk_by(|a, b| index.kind(*a).0 == index.kind(*b).0) {
+            let hash_of = |at: &usize| {
+                index
+                    .positions(*at)
+                    .map(|label| hashes[label])
+                    .fold(0, u64::wrapping_add)
             };
-            if let Some(series) = values.series.get_mut(&**value) {
-                *series += 1;
-            } else if values.hashes.insert(xxh3_64(value.as_bytes())) {
-                values.bytes += value.len();
-                self.bytes += HASH_BYTES;
-                if **name == *NAME || values.series.len() < PAIRS_MAX {
-                    self.bytes += ENTRY_BYTES + value.len();
-                    values.series.insert((**value).into(), 1);
+            let mut each = Vec::from_iter(alike.iter().map(|at| (hash_of(at), 0)));
+            // A name, with a bound or a quantile.
+            for name in index.kind(alike[0]).1.series(matchers) {
+                let (name_hash, before) = (labels_hash(&name), self.series.len());
+                for (hash, new) in &mut each {
+                    *new += usize::from(self.series.insert(hash.wrapping_add(name_hash)));
                 }
+                let new = self.series.len() - before;
+                self.bytes += new * HASH_BYTES;
+                name.iter().for_each(|label| self.count(label, new));
+                allow(self.bytes - std::mem::replace(&mut allowed, self.bytes))?;
+            }
+            for (at, (_, new)) in alike.iter().zip(each) {
+                index.positions(*at).for_each(|label| counts[label] += new);
+            }
+        }
+        for (label, new) in index.labels().iter().zip(counts) {
+            self.count(label, new);
+        }
+        allow(self.bytes - allowed)
+    }
+
+    /// Adds `new` series to those of a label.
+    fn count(&mut self, (name, value): &Label, new: usize) {
+        if new > 0 && !self.labels.contains_key(&**name) {
+            self.bytes += size_of::<Values>() + ENTRY_BYTES + name.len();
+            self.labels.insert((**name).into(), Values::default());
+        }
+        let Some(values) = self.labels.get_mut(&**name).filter(|_| new > 0) else {
+            return;
+        };
+        if let Some(series) = values.series.get_mut(&**value) {
+            *series += new;
+        } else if values.hashes.insert(xxh3_64(value.as_bytes())) {
+            values.bytes += value.len();
+            self.bytes += HASH_BYTES;
+            if **name == *NAME || values.series.len() < PAIRS_MAX {
+                self.bytes += ENTRY_BYTES + value.len();
+                values.series.insert((**value).into(), new);
             }
         }
     }

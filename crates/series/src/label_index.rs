@@ -217,6 +217,23 @@ impl LabelIndex {
         }
     }
 
+    pub(crate) fn labels(&self) -> &[Label] {
+        &self.labels
+    }
+
+    /// The positions of a series' labels in [`Self::labels`].
+    pub(crate) fn positions(&self, at: usize) -> impl Iterator<Item = usize> {
+        self.list(&self.series[at].labels)
+            .iter()
+            .map(|at| *at as usize)
+    }
+
+    /// The number of a series' kind, and that series without its labels.
+    pub(crate) fn kind(&self, at: usize) -> (u32, &Stored) {
+        let kind = self.series[at].kind;
+        (kind, &self.kinds[kind as usize])
+    }
+
     /// The distinct labels of series that the matchers have selected, and series without labels that
     /// have their names, bounds and quantiles.
     #[must_use]

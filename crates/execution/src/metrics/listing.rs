@@ -49,6 +49,11 @@ trait Tally: Send {
         None
     }
 
+    /// Itself, if it needs only the number of series that have each label.
+    fn as_census(&mut self) -> Option<&mut Census> {
+        None
+    }
+
     /// Whether it needs only the names of metrics.
     fn is_of_names(&self) -> bool {
         false
@@ -105,7 +110,7 @@ impl Seen {
                 }
             }
         }
-        let selected = part.select(within, matchers);
+        let mut selected = part.select(within, matchers);
         if let (Members::Indexed(index), Some(words)) = (&part.series, tally.as_words()) {
             let (labels, kinds) = index.distinct(&selected, matchers);
             for kind in kinds {
@@ -114,11 +119,13 @@ impl Seen {
             let added = labels.iter().map(|(name, value)| words.add(name, value));
             return allow(added.sum(), 0);
         }
+        selected.retain(|at| self.series.insert(part.key(*at)));
+        allow(2 * size_of::<u128>() * selected.len(), 0)?;
+        if let (Members::Indexed(index), Some(census)) = (&part.series, tally.as_census()) {
+            return census.add_indexed(index, selected, matchers, |bytes| allow(bytes, 0));
+        }
         for at in selected {
-            if self.series.insert(part.key(at)) {
-                allow(2 * size_of::<u128>(), 0)?;
-                tally.add_stored(&part.stored(at), matchers, allow)?;
-            }
+            tally.add_stored(&part.stored(at), matchers, allow)?;
         }
         Ok(())
     }
@@ -306,6 +313,10 @@ impl Tally for Census {
         let before = self.bytes();
         self.add(&labels);
         self.bytes() - before
+    }
+
+    fn as_census(&mut self) -> Option<&mut Census> {
+        Some(self)
     }
 }
 
