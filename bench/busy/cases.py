@@ -34,7 +34,6 @@ TIMELINE = f"{SUMMARY},trace_id,actor_id,http_url,outcome_reason,properties"
 FACETS = ["event_type", "service_name", "outcome", "log_level", "event_name"]
 # The console's step for a day.
 STEP_S = 1800
-BUCKET = f"(CAST(timestamp AS BIGINT) / 1000 + 0) / {STEP_S * 1000} * {STEP_S * 1000}"
 BAND = "CAST(floor(log10(least(greatest(duration_ms, 0.001), 1e9)) * 8) AS BIGINT)"
 SCOPE = {"timezone": "UTC", "filters": ["true"]}
 FUNNEL = SCOPE | {"steps": [{"event": name, "filters": []} for name in STEPS], "within": "1d", "actor": "person"}
@@ -107,6 +106,12 @@ def facets(client: Client, search: str = "") -> Any:
     return client.post("facets", fields=FACETS, filters=[condition(search)], bucket_ms=STEP_S * 1000)
 
 
+def counts(client: Client, key: str, where: str) -> Any:
+    return client.sql(f"""SELECT part / {STEP_S // 300} * {STEP_S * 1000} AS time, key, sum(n) AS events FROM (
+        SELECT CAST(timestamp AS BIGINT) / 300000000 AS part, {key} AS key, count(*) AS n FROM events
+        WHERE $range AND {where} AND true GROUP BY 1, 2) GROUP BY 1, 2""")
+
+
 def traces(client: Client, search: str = "", sort: str = "newest") -> Any:
     return client.get("search/traces", q=search, sort=sort, whole="true")
 
@@ -129,10 +134,15 @@ def person(client: Client) -> Any:
     def select(where: str, columns: str = TIMELINE, limit: int = 2000) -> Any:
         return client.sql(f"SELECT {columns} FROM events WHERE {where} ORDER BY timestamp DESC LIMIT {limit}")
 
-    own = f"({own} OR person_id IS NULL AND session_id IN ({quoted(ids)}))"
-    spans = select(f"{own} AND event_type = 'trace' AND trace_id IS NOT NULL", "trace_id, timestamp", 200)
+    parts = [own, f"person_id IS NULL AND session_id IN ({quoted(ids)})"]
+    traced = "event_type = 'trace' AND trace_id IS NOT NULL"
+    spans = [span for part in parts for span in select(f"{part} AND {traced}", "trace_id, timestamp", 200)]
     select(f"$range AND trace_id IN ({quoted(span['trace_id'] for span in spans)}) AND is_error AND person_id IS NULL")
-    return select(f"{own} AND event_type <> 'replay' AND (event_type IN ('track', 'page') OR is_error)")
+    return [select(f"{part} AND event_type <> 'replay' AND (event_type IN ('track', 'page') OR is_error)") for part in parts]
+
+
+def people(client: Client, who: str = "", **options: str) -> Any:
+    return name_persons(client, client.get("persons", who=who, **client.options(**options))["persons"])
 
 
 def session(client: Client) -> Any:
@@ -158,12 +168,13 @@ def outliers(client: Client, low_ms: int, high_ms: int, step_s: int = 0) -> Any:
     """A box in the heat map, over the whole range or one step. Returns each field with its first value."""
     from_s, to_s = (step_s, step_s + STEP_S) if step_s else (client.from_s, client.to_s)
     selection = f"timestamp:>={iso(from_s)} timestamp:<{iso(to_s)} duration_ms:>={low_ms} duration_ms:<{high_ms}"
-    found = client.get("outliers", q="duration_ms:*", selection=selection)
+    found = client.get("outliers", q="duration_ms:*", selection=selection, **client.options(sample="true"))
     return [(entry["field"], entry["values"][0]) for entry in found["different"]]
 
 
-def dropout(client: Client, step: int) -> Any:
-    return client.send("/v1/analytics/dropoff", body={"funnel": client.bounds | FUNNEL, "step": step, "limit": 40})["features"]
+def dropout(client: Client, step: int, is_exact: bool = False) -> Any:
+    body = {"funnel": client.bounds | FUNNEL, "step": step, "limit": 40} | client.options(sample=not is_exact)
+    return client.send("/v1/analytics/dropoff", body=body)["features"]
 
 
 def lookups() -> Iterator[Case]:
@@ -175,7 +186,7 @@ def lookups() -> Iterator[Case]:
     for name, search, where in [
         ("user", f"actor_id:{USER}", CH_USER),
         ("person", f"person_id:{USER}", CH_USER),
-        ("word", USER, ch_text(USER)),
+        ("word", f"word:{USER}", ch_text(USER)),
         ("uuid", RECEIPT, ch_text(RECEIPT)),
     ]:
         yield Case(f"events_of_{name}", "lookup", partial(newest, search=search), TRACE, ch_newest(where))
@@ -186,10 +197,8 @@ def lookups() -> Iterator[Case]:
     yield Case("traces_failed_of_user", "lookup", failed, TRACE, ch_traces(f"{CH_USER} AND is_error"))
     yield Case("errors_of_user", "lookup", lambda c: c.get("errors", q=f"actor_id:{USER}"), "LockError", ch_errors(CH_USER))
     yield Case("sessions", "lookup", lambda c: name_persons(c, c.post("search/sessions", q="")), "@shop", ch_recent("session_id"))
-    yield Case("people", "lookup", lambda c: name_persons(c, c.get("persons", who="")["persons"]), "@shop", ch_recent("actor_id"))
-    yield Case(
-        "people_by_email", "lookup", lambda c: name_persons(c, c.get("persons", who=f"{USER}@shop.example")["persons"]), USER
-    )
+    yield Case("people", "lookup", partial(people, total="false"), "@shop", ch_recent("actor_id"))
+    yield Case("people_by_email", "lookup", partial(people, who=f"{USER}@shop.example", exact="true"), USER)
     yield Case("person", "lookup", person, TRACE)
 
 
@@ -204,20 +213,19 @@ def summaries() -> Iterator[Case]:
     yield Case("errors", "summary", lambda c: c.get("errors"), "LockError", ch_errors("true"))
     yield Case("errors_with_persons", "summary", lambda c: c.get("errors", persons="true"), "LockError")
     yield Case("error_group", "summary", error_group, "1.4.2")
-    level = "CASE WHEN log_level IN ('fatal','error','warn','info','debug','trace') THEN log_level ELSE 'other' END"
-    lines = f"SELECT {BUCKET} AS start, {level} AS level, count(*) AS lines FROM events WHERE $range AND is_log AND true GROUP BY 1, 2"
-    yield Case("log_volume", "summary", lambda c: c.sql(lines), "info", ch_facets("event_type = 'log'", ["log_level"]))
+    level = "CASE WHEN log_level IN ('fatal','error','warn','info','debug','trace','other') THEN log_level ELSE 'other' END"
+    lines = partial(counts, key=level, where="is_log")
+    yield Case("log_volume", "summary", lines, "info", ch_facets("event_type = 'log'", ["log_level"]))
     fields = ["log_level", "service_name", "resource_ns", "host_name"]
     yield Case("log_facets", "summary", lambda c: c.post("facets", fields=fields, filters=["is_log AND true"]), "svc")
-    cells = f"""SELECT {BUCKET} AS time, {BAND} AS band, count(*) AS events FROM events
-        WHERE duration_ms IS NOT NULL AND $range AND true GROUP BY 1, 2"""
-    yield Case("heat_map", "summary", lambda c: c.sql(cells), "band", ch_facets("event_type = 'trace'", [BAND]))
+    cells = partial(counts, key=BAND, where="duration_ms IS NOT NULL")
+    yield Case("heat_map", "summary", cells, "key", ch_facets("event_type = 'trace'", [BAND]))
     names = partial(Client.post, path="facets", fields=["event_name"], filters=["is_product_event"], limit=400)
     yield Case("product_events", "summary", names, "Purchase", ch_facets("event_type IN ('page', 'track')", ["event_name"]))
 
 
 def samples(from_s: int) -> Iterator[Case]:
-    yield Case("patterns", "sample", lambda c: c.get("logs/patterns"), "cache miss")
+    yield Case("patterns", "sample", lambda c: c.get("logs/patterns", **c.options(sample="true")), "cache miss")
     yield Case("map", "sample", lambda c: c.get("services/map"), "svc")
     yield Case("fields", "sample", lambda c: c.get("fields"), "app.org")
     # This endpoint has no range: it reads what is left of the day in the last 24 hours.
@@ -229,6 +237,7 @@ def samples(from_s: int) -> Iterator[Case]:
     )
     yield Case("outliers_slowest", "sample", lambda c: outliers(c, 100, 100_000), "selected")
     yield Case("dropout", "dropout", partial(dropout, step=3), events.DROPOUT_CAUSE, is_ranked=True)
+    yield Case("dropout_exact", "dropout", partial(dropout, step=3, is_exact=True), events.DROPOUT_CAUSE, is_ranked=True)
     yield Case("dropout_minute", "dropout", partial(dropout, step=2), events.MINUTE_DROPOUT_CAUSE, is_ranked=True)
 
 
@@ -251,6 +260,8 @@ def analytics() -> Iterator[Case]:
     yield case("paths", "paths", "Purchase", event={"event": STEPS[0]}, actor="person")
     yield case("purchases_by_plan", "track", "team", event="Purchase", by="person.plan", every="hour")
     yield case("cohorts", "cohort", "entries", anchor=anything, activity=anything, granularity="day", periods=12, actor="person")
+    total = "SELECT count(DISTINCT person_id) AS total FROM events WHERE $range"
+    yield Case("people_total", "analytics", partial(Client.sql, statement=total), "total")
     yield case("session_figures", "sessions", "bounce", actor="person")
 
 

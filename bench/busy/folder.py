@@ -2,7 +2,7 @@
 
 day.json    its parameters, range and costs; written last
 kept/       the node's data as it was stored, which no binary opens again
-prepared/   a copy that the binary under test has maintained
+prepared/   a copy that the binary under test has maintained, with the states of the built-in views
 node/       the copy that is being served: always here, because a lake has absolute paths
 other/      the data of ClickHouse or VictoriaMetrics
 """
@@ -37,6 +37,20 @@ def wait_until_quiet(server: Server, period_s: float = 0.2) -> None:
         if server.cpu_ms() - before_ms < 30 * period_s:
             return
     print(f"the server is still busy after {QUIET_WAIT_MAX_S} s, which counts in the next figures", file=sys.stderr)
+
+
+def ahead_settings(binary: str) -> list[str]:
+    """Shortens the pauses of the work ahead. Empty for a binary that prepares no views."""
+    return ["lake.state_interval=5s"] if b"state_interval" in subprocess.check_output([binary, "config"]) else []
+
+
+def maintain(node: Node) -> None:
+    """Settles the files and waits for their states, which stay in the node's folder."""
+    node.run("lake", "maintain")
+    now_s = time.time()
+    if ahead_settings(node.binary):
+        wait_until("the views are prepared", lambda: node.metric("watershed_views_prepared_timestamp_seconds") > now_s, 2)
+    wait_until_quiet(node, 2)
 
 
 def remove(path: Path) -> None:
@@ -88,12 +102,11 @@ def store(folder: Path, binary: str, day: dict[str, Any]) -> None:
     requests = (
         pods.requests(day) if day["series"] else events.Day(day["seed"], day["timed_ids"]).requests(day["events"], day["from_s"])
     )
-    with serve(binary, folder / "node", [*SETTINGS, "flush_interval=20s", "hot_retention=1s"]) as node:
+    with serve(binary, folder / "node", [*SETTINGS, *ahead_settings(binary), "flush_interval=20s", "hot_retention=1s"]) as node:
         before_ms = node.cpu_ms()
         total = send(node, requests)
         node.wait_until_archived()
-        node.run("lake", "maintain")
-        wait_until_quiet(node, 2)
+        maintain(node)
         day |= {"stored": total, "cpu_us_per_event": round((node.cpu_ms() - before_ms) * 1000 / total, 1)} | node.lake_size(total)
         empty_hot_tier(node)
         wait_until_quiet(node, 2)
@@ -125,9 +138,8 @@ def store_other(folder: Path, day: dict[str, Any], programs: Path) -> None:
 def prepare(folder: Path, binary: str, settings: list[str]) -> float:
     """Lets a binary bring a copy up to its own formats, and returns the CPU seconds of that."""
     copy(folder / "kept", folder / "node")
-    with serve(binary, folder / "node", SETTINGS + settings) as node:
-        node.run("lake", "maintain")
-        wait_until_quiet(node, 2)
+    with serve(binary, folder / "node", SETTINGS + ahead_settings(binary) + settings) as node:
+        maintain(node)
         cpu_s = node.cpu_ms() / 1000
         shut_down(node)
     remove(folder / "prepared")

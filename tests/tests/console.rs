@@ -42,6 +42,11 @@ fn policy_page() {
 }
 
 #[test]
+fn prepared() {
+    run("prepared");
+}
+
+#[test]
 fn rows() {
     run("rows");
 }
@@ -74,6 +79,11 @@ fn views() {
 #[test]
 fn visitor() {
     run("visitor");
+}
+
+#[test]
+fn work() {
+    run("work");
 }
 
 #[test]

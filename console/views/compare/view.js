@@ -5,7 +5,7 @@ import { json, sql } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
 import { BLUE, count, PALETTE, percent, plural } from "../../lib/format.js";
 import { allOf, searchSql } from "../../lib/search.js";
-import { bounds, bucketSql, currentRange, iso, rangeKey, rangeParams, rangeSql, stepOf } from "../../lib/time.js";
+import { bounds, countsSql, currentRange, iso, rangeKey, rangeParams, stepOf } from "../../lib/time.js";
 import { link, navigate, param, setParams, watch } from "../../lib/url.js";
 import { searchBox } from "../../ui/controls.js";
 import { keepActions } from "../../ui/keep.js";
@@ -27,8 +27,8 @@ export default function compare(page, signal) {
     content.load([param("q"), rangeKey()], async (loading) => {
       const range = currentRange();
       const step = stepOf(range, 100);
-      const where = `duration_ms IS NOT NULL AND ${rangeSql(range)} AND ${searchSql(param("q"))}`;
-      const statement = `SELECT ${bucketSql(step)} AS time, ${BAND_SQL} AS band, count(*) AS events FROM events WHERE ${where} GROUP BY 1, 2`;
+      const counts = countsSql(range, step, BAND_SQL, `duration_ms IS NOT NULL AND ${searchSql(param("q"))}`);
+      const statement = `SELECT time, key AS band, events FROM (${counts})`;
       const cells = /** @type {Cell[]} */ (await sql(statement, loading));
       if (cells.length === 0)
         return card(empty("No events with a duration", "Change the search or choose a longer time range."));
@@ -87,10 +87,11 @@ async function differences(range, signal) {
   const query = new URLSearchParams({
     q: allOf("duration_ms:*", param("q")),
     selection: `timestamp:>=${iso(box.from)} timestamp:<${iso(box.to)} ${durations(box)}`,
+    sample: "true",
     ...bounds(range),
   });
-  /** @type {{ total: number, selected: number, sampled: number, different: Row[], alike: string[] }} */
-  const { total, selected, sampled, different, alike } = await json(`outliers?${query}`, { signal });
+  /** @type {{ total: number, selected: number, is_estimate: boolean, sampled: number, different: Row[], alike: string[] }} */
+  const { total, selected, is_estimate, sampled, different, alike } = await json(`outliers?${query}`, { signal });
   if (selected === 0 || selected === total)
     return empty(
       `The box contains ${selected === 0 ? "no" : "all"} events`,
@@ -102,7 +103,7 @@ async function differences(range, signal) {
       "Fields that differ most",
       swatch(`Selection: ${plural(selected, "event")}`, SELECTED),
       swatch(`Baseline: ${count(total - selected)}`, BLUE),
-      sampled < total && muted(`(${count(sampled)} sampled)`),
+      sampled < total && muted(`(${count(sampled)} sampled${is_estimate ? "; counts are estimates" : ""})`),
       linkButton("Show events", link("explore", { q, ...rangeParams(box) })),
     ),
     h("div", "differences", different.map(fieldCard)),

@@ -2,7 +2,7 @@
 import { columnsOf } from "../../charts/time/columns.js";
 import { sql } from "../../lib/api.js";
 import { BLUE, GREY, RED } from "../../lib/format.js";
-import { bucketSql, rangeSql } from "../../lib/time.js";
+import { countsSql } from "../../lib/time.js";
 import { linesPanel, linesSql } from "./lines.js";
 
 /** From the bottom of a bar. Lines with another level or none are `other`. */
@@ -19,15 +19,12 @@ const COLORS = {
 /** @param {import("../../lib/time.js").Range} range @param {number} step @param {AbortSignal} signal */
 export async function byLevel(range, step, signal) {
   const known = Object.keys(COLORS).map((level) => `'${level}'`);
-  const rows = await sql(
-    `SELECT ${bucketSql(step)} AS start, CASE WHEN log_level IN (${known}) THEN log_level ELSE 'other' END AS level,
-    count(*) AS lines FROM events WHERE ${rangeSql(range)} AND ${linesSql()} GROUP BY 1, 2`,
-    signal,
-  );
+  const level = `CASE WHEN log_level IN (${known}) THEN log_level ELSE 'other' END`;
+  const rows = await sql(countsSql(range, step, level, linesSql()), signal);
   const all = Object.entries(COLORS).map(([name, color]) => ({
     name,
     color,
-    points: new Map(rows.filter(({ level }) => level === name).map(({ start, lines }) => [start, lines])),
+    points: new Map(rows.filter(({ key }) => key === name).map(({ time, events }) => [time, events])),
   }));
   const found = all.filter(({ points }) => points.size > 0);
   return { ...columnsOf(found, step), label: "Log lines over time", kind: /** @type {const} */ ("stacked") };

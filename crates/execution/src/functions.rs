@@ -8,13 +8,14 @@ mod constants;
 pub(crate) mod contains;
 pub mod dates;
 pub mod duration;
+mod error_reports;
 mod exact_sum;
-mod failure_number;
 mod grouping;
 pub(crate) mod has_word;
 mod internal;
 mod json_get;
 pub mod json_syntax;
+mod occurrences;
 pub(crate) mod pattern;
 pub mod percentile;
 pub mod postgres;
@@ -66,14 +67,12 @@ pub fn session(state: SessionStateBuilder) -> SessionContext {
     let mut planners = SessionStateDefaults::default_expr_planners();
     planners.insert(0, Arc::new(json_syntax::JsonOperators));
     planners.push(Arc::new(power::Power));
-    let mut windows = SessionStateDefaults::default_window_functions();
-    windows.push(Arc::new(failure_number::FailureNumber.into()));
     let state = state
         .with_expr_planners(planners)
         .with_scalar_functions(SCALARS.clone())
         .with_higher_order_functions(SessionStateDefaults::default_higher_order_functions())
         .with_aggregate_functions(AGGREGATES.clone())
-        .with_window_functions(windows)
+        .with_window_functions(SessionStateDefaults::default_window_functions())
         .with_table_function_list(SessionStateDefaults::default_table_functions());
     SessionContext::new_with_state(state.build())
 }
@@ -110,6 +109,7 @@ static SCALARS: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
     ];
     let others = [
         has_word::function(),
+        occurrences::function(),
         spans::duration_bucket(),
         json_get::has::JsonHas::default().into(),
         signum().as_ref().clone().with_aliases(["sign"]),
@@ -122,7 +122,8 @@ static SCALARS: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
 static AGGREGATES: LazyLock<Vec<Arc<AggregateUDF>>> = LazyLock::new(|| {
     let mut all = SessionStateDefaults::default_aggregate_functions();
     all.push(Arc::new(crate::upstream::percentile_groups::function()));
-    all.push(Arc::new(value_counts::function()));
+    all.extend(value_counts::functions().map(Arc::new));
+    all.push(Arc::new(error_reports::function()));
     all.extend(spans::aggregates().map(Arc::new));
     all.extend(
         [&EXACT_SUM, &WINDOW_FUNNEL, &COHORT_RETENTION].map(|function| Arc::clone(function)),

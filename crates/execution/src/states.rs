@@ -8,7 +8,7 @@
 //! * [`gather`]: finds or computes their states
 //! * [`stored`]: a state as bytes
 //! * [`in_use`]: the recipes that are worth computing ahead
-//! * [`ahead`]: the part of that work that is done
+//! * [`ahead`]: the part of that work that is done, also for the built-in views
 
 mod ahead;
 mod gather;
@@ -22,11 +22,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use datafusion::common::Result;
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::coop::CooperativeExec;
+use datafusion::physical_plan::empty::EmptyExec;
 use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::{
@@ -39,6 +40,7 @@ use crate::runtime::{self, Scope};
 use crate::scan::lake::portable::LakeScan;
 use recipe::{Recipe, Step};
 
+pub use ahead::{Preparation, Records};
 pub use gather::Gather;
 pub use in_use::{InUse, Use};
 
@@ -53,18 +55,7 @@ pub fn apply(plan: Plan, context: &TaskContext, in_use: Option<&InUse>) -> Resul
             return Ok(Transformed::no(node));
         };
         let Split { rest, scans } = Split::of(partial.input())?;
-        let mut gathers = Vec::new();
-        for (scan, steps) in scans {
-            // The filter of a join skips more than states would save.
-            let is_optional = !has_join && !partial.group_expr().is_empty();
-            match Recipe::of(&scan, steps, partial, context, is_optional) {
-                Ok((recipe, times)) => gathers.push(Gather::of(&scan, recipe, times)?),
-                Err(reason) => {
-                    tracing::debug!(%reason, "an aggregate is not cached");
-                    return Ok(Transformed::no(node));
-                }
-            }
-        }
+        let gathers = gathers_of(scans, partial, context, has_join)?;
         if gathers.is_empty() || !runtime::applies(Optimization::CachedStates) {
             return Ok(Transformed::no(node));
         }
@@ -92,6 +83,68 @@ pub fn apply(plan: Plan, context: &TaskContext, in_use: Option<&InUse>) -> Resul
         Ok(Transformed::yes(with_inputs(node, all)?))
     });
     Ok(changed?.data)
+}
+
+/// The same for a stage of a distributed plan. Its exchange is outside, and expects its number of partitions.
+pub fn apply_to_stage(stage: Plan, context: &TaskContext) -> Result<Plan> {
+    if !stage.is::<AggregateExec>() || stage.output_ordering().is_some() {
+        return apply(stage, context, None);
+    }
+    let further = stage.output_partitioning().partition_count() - 1;
+    let all = apply(Arc::new(CoalescePartitionsExec::new(stage)), context, None)?;
+    match all.children()[..] {
+        [stage] if stage.is::<AggregateExec>() => Ok(Arc::clone(stage)),
+        _ if further == 0 => Ok(all),
+        _ => {
+            let empty = Arc::new(EmptyExec::new(all.schema()).with_partitions(further));
+            UnionExec::try_new(vec![all, empty])
+        }
+    }
+}
+
+/// The states that [`apply`] would take, for the scans that have a settled file.
+pub fn of_settled_files(plan: &Plan, context: &TaskContext) -> Result<Vec<Gather>> {
+    let mut all = Vec::new();
+    if Scope::current().is_spilling() || !runtime::is_on(Optimization::CachedStates) {
+        return Ok(all);
+    }
+    let has_join = plan.exists(|node| Ok(plans::is_join(&**node)))?;
+    plan.apply(|node| {
+        if let Some(partial) = partial_below(node) {
+            let mut scans = Split::of(partial.input())?.scans;
+            scans.retain(|(scan, _)| {
+                scan.parts()
+                    .iter()
+                    .flatten()
+                    .any(|part| part.file.is_settled())
+            });
+            all.extend(gathers_of(scans, partial, context, has_join)?);
+        }
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(all)
+}
+
+/// One for each scan, or none if the aggregate cannot be cached.
+fn gathers_of(
+    scans: Vec<(LakeScan<'_>, Vec<Step>)>,
+    partial: &AggregateExec,
+    context: &TaskContext,
+    has_join: bool,
+) -> Result<Vec<Gather>> {
+    // The filter of a join skips more than states would save.
+    let is_optional = !has_join && !partial.group_expr().is_empty();
+    let mut gathers = Vec::new();
+    for (scan, steps) in scans {
+        match Recipe::of(&scan, steps, partial, context, is_optional) {
+            Ok((recipe, times)) => gathers.push(Gather::of(&scan, recipe, times)?),
+            Err(reason) => {
+                tracing::debug!(%reason, "an aggregate is not cached");
+                return Ok(Vec::new());
+            }
+        }
+    }
+    Ok(gathers)
 }
 
 /// Whether an operator passes on the rows of any partitions, in any order.

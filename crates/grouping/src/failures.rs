@@ -1,8 +1,7 @@
 //! Finds the reports of one failure: the span of a call, a log line, the span of the request.
 
 use std::collections::VecDeque;
-
-use crate::frames::hash;
+use std::num::NonZeroU64;
 
 /// The longest time between the reports of a failure, unless it is within a span.
 pub const REPORT_GAP_US: i64 = 30_000_000;
@@ -11,42 +10,30 @@ const OPEN_MAX: usize = 256;
 /// The reporters of one failure.
 const REPORTS_MAX: usize = 64;
 
-/// An event with an exception. An absent field is empty.
+/// An event with an exception. It has the hashes of its texts, and `None` for an empty one.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Report<'a> {
-    /// Its trace and service.
-    pub scope: &'a str,
-    /// The kind of a span. Empty for other events.
-    pub kind: &'a str,
+pub struct Report {
+    /// The kind of a span. `None` for other events.
+    pub kind: Option<NonZeroU64>,
+    /// Whether that is `client`.
+    pub is_call: bool,
     /// Its span id.
-    pub span: &'a str,
+    pub span: Option<NonZeroU64>,
     /// A logger, a page or the id of a span's parent. Each reports a failure only once.
-    pub reporter: &'a str,
+    pub reporter: Option<NonZeroU64>,
     /// Its fingerprint.
-    pub group: &'a str,
+    pub group: Option<NonZeroU64>,
     /// The message of the exception.
-    pub message: &'a str,
+    pub message: Option<NonZeroU64>,
     /// The frame that raised it.
-    pub culprit: &'a str,
+    pub culprit: Option<NonZeroU64>,
     /// The time of the event.
     pub start_us: i64,
     /// The end of a span.
     pub end_us: i64,
 }
 
-/// The hashes of a report's texts.
-#[derive(Debug)]
-struct Seen {
-    kind: Option<u64>,
-    span: Option<u64>,
-    reporter: Option<u64>,
-    group: Option<u64>,
-    message: Option<u64>,
-    culprit: Option<u64>,
-    end_us: i64,
-}
-
-impl Seen {
+impl Report {
     /// With another culprit, it must also be that of their span or its parent, which may have wrapped the error.
     fn has_message_of(&self, all: &[Self]) -> bool {
         let is_elsewhere =
@@ -61,44 +48,29 @@ impl Seen {
     }
 }
 
-/// Numbers the failures of reports that are ordered by their scope, and then by their end.
+/// Numbers the failures of one trace and service from 0. Its reports are ordered by their end.
 #[derive(Debug, Default)]
 pub struct Failures {
-    scope: String,
     /// The latest first.
-    open: VecDeque<Vec<Seen>>,
-    count: u64,
+    open: VecDeque<Vec<Report>>,
+    count: usize,
 }
 
 impl Failures {
     /// The number of the failure that the next report belongs to.
-    pub fn number(&mut self, report: &Report<'_>) -> u64 {
-        if self.scope != report.scope {
-            report.scope.clone_into(&mut self.scope);
-            self.open.clear();
-        }
-        let of = |text: &str| (!text.is_empty()).then(|| hash(text));
-        let new = Seen {
-            kind: of(report.kind),
-            span: of(report.span),
-            reporter: of(report.reporter),
-            group: of(report.group),
-            message: of(report.message),
-            culprit: of(report.culprit),
-            end_us: report.end_us,
-        };
-        let is_retry = |old: &Seen| {
-            report.kind == "client"
+    pub fn number(&mut self, new: Report) -> usize {
+        let is_retry = |old: &Report| {
+            new.is_call
                 && (old.kind, old.reporter, old.group) == (new.kind, new.reporter, new.group)
         };
-        let is_near = |old: &Seen| {
+        let is_near = |old: &Report| {
             let must_overlap = old.kind.and(new.kind).is_some() && !is_retry(old);
             let gap_us = if must_overlap { 0 } else { REPORT_GAP_US };
-            old.end_us.saturating_add(gap_us) >= report.start_us
+            old.end_us.saturating_add(gap_us) >= new.start_us
         };
         let is_repeated =
-            |old: &Seen| (old.kind, old.reporter) == (new.kind, new.reporter) && !is_retry(old);
-        let find = |is_alike: &dyn Fn(&[Seen]) -> bool| {
+            |old: &Report| (old.kind, old.reporter) == (new.kind, new.reporter) && !is_retry(old);
+        let find = |is_alike: &dyn Fn(&[Report]) -> bool| {
             self.open.iter().position(|all| {
                 all.len() < REPORTS_MAX
                     && !all.iter().any(is_repeated)
@@ -112,11 +84,11 @@ impl Failures {
             self.open.truncate(OPEN_MAX - 1);
             self.open.push_front(vec![new]);
             self.count += 1;
-            return self.count;
+            return self.count - 1;
         };
         if !self.open[at].iter().any(is_retry) {
             self.open[at].push(new);
         }
-        self.count - at as u64
+        self.count - 1 - at
     }
 }

@@ -159,7 +159,7 @@ async fn run(
         never = restarted("usage", || service.record_usage()) => match never {},
         never = restarted("source-maps", || service.maintain_source_maps()) => match never {},
         never = reload::follow(reloads, &config, &own_url, &service) => match never {},
-        never = restarted("states", || engine.keep_states_ready()) => match never {},
+        never = restarted("states", || service.keep_states_ready(config.lake.state_interval.0, config.lake.prepared_events)) => match never {},
         never = restarted("control-copy", || async { copier.lock().await.run().await }) => match never {},
         gone = essential("data-folder", folder.watch(&node, lake.as_deref())) => Err(gone),
         failed = failed() => Err(failed),
@@ -339,6 +339,7 @@ async fn start(
         flush_interval: config.flush_interval.0,
         archive_rows: config.archive_rows,
         archive_bytes: config.archive_bytes.0,
+        commit_wait: config.commit_wait.0,
         archive_attempts: config.archive_attempts,
         maintenance: config.lake_with_audit().maintenance(alert_states.clone())?,
     };

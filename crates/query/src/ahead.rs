@@ -1,48 +1,164 @@
-//! Computes the states of new files for the aggregates that are in use, within a share of one core.
+//! Computes the states of new files within a share of one core: for the aggregates that are in use,
+//! and for the built-in views.
 
-use std::convert::Infallible;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::TryStreamExt as _;
+use futures::future::BoxFuture;
 use tokio::time::sleep;
+use watershed_lake::FileFilter;
 use watershed_memory::Purpose;
+use watershed_schema::{DAY_US, TenantId};
 use watershed_supervision::boxed;
+use xxhash_rust::xxh3::xxh3_64;
 
 use crate::scan::events::Events;
-use crate::states::Use;
+use crate::states::{Preparation, Records, Use};
 use crate::{Engine, QueryError, session};
 
-/// The pause between two rounds. An aggregate that was used within three of them is left to its user.
-const INTERVAL: Duration = Duration::from_secs(60);
 /// The work for one aggregate in a round. What is finished by then stays.
 const DEADLINE: Duration = Duration::from_secs(10);
-/// Each piece of work is followed by a pause of this many times its duration.
+/// Each piece of work is followed by a pause of this many times its duration, at most two intervals.
 const PAUSE_FACTOR: u32 = 9;
+/// An aggregate that was used within this many intervals is left to its user.
+const IDLE_INTERVALS: u32 = 3;
+/// An older file starts no work for the built-in views.
+const SETTLED_AGE_US_MAX: i64 = 31 * DAY_US;
+
+/// The settled files of the last month. While it stays equal, the built-in views need no work.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Settled {
+    /// Their events, of all tenants.
+    pub events: u64,
+    /// Their newest time that has passed.
+    pub end_us: i64,
+    /// Of their names, and of the nodes that share them.
+    hash: u64,
+}
+
+/// The work ahead of one node.
+#[derive(Debug)]
+pub struct WorkAhead {
+    engine: Engine,
+    interval: Duration,
+    records: HashMap<TenantId, Records>,
+}
+
+impl WorkAhead {
+    /// Its caller pauses for `interval` between rounds.
+    #[must_use]
+    pub fn new(engine: &Engine, interval: Duration) -> Self {
+        // It takes no slot from the queries of clients.
+        let engine = engine.clone().with_concurrency(1).with_deadline(DEADLINE);
+        Self {
+            engine: engine.with_spill_deadline(DEADLINE),
+            interval,
+            records: HashMap::new(),
+        }
+    }
+
+    /// A round for the aggregates that are in use.
+    #[boxed]
+    pub async fn for_used(&self) {
+        for one in self
+            .engine
+            .in_use
+            .waiting(self.interval.saturating_mul(IDLE_INTERVALS))
+        {
+            let engine = self.engine.clone();
+            let work = async move { engine.compute_ahead(&one).await };
+            self.paced(Box::pin(
+                self.engine.spawn(Purpose::Query, DEADLINE, work).result(),
+            ))
+            .await;
+        }
+    }
+
+    /// Lists the settled files.
+    ///
+    /// # Errors
+    /// When the lake cannot be read.
+    #[boxed]
+    pub async fn settled(&self) -> Result<Settled, QueryError> {
+        let (mut all, now_us) = (Settled::default(), chrono::Utc::now().timestamp_micros());
+        let Some(lake) = &self.engine.lake else {
+            return Ok(all);
+        };
+        let filter = FileFilter {
+            from_us: Some(now_us - SETTLED_AGE_US_MAX),
+            ..FileFilter::default()
+        };
+        for table in lake.pin_all().await? {
+            if table.states().state_bytes_max() == 0 {
+                break;
+            }
+            for file in table
+                .files(&filter)
+                .await?
+                .iter()
+                .filter(|file| file.is_settled())
+            {
+                let last_us = file.statistics.times_us().map(|(_, last)| last);
+                all.end_us = all
+                    .end_us
+                    .max(last_us.filter(|last| *last <= now_us).unwrap_or(0));
+                all.events += file.rows;
+                all.hash ^= xxh3_64(file.path.as_bytes());
+            }
+        }
+        for node in self
+            .engine
+            .distribution
+            .iter()
+            .flat_map(|it| it.settings.nodes.others())
+        {
+            all.hash ^= xxh3_64(&node.0.to_le_bytes());
+        }
+        Ok(all)
+    }
+
+    /// A round for the statements of the built-in views, and for the indexes of series. Returns whether
+    /// it has left nothing to do.
+    #[boxed]
+    pub async fn for_views(
+        &mut self,
+        tenants: &[TenantId],
+        statements: &[String],
+        end_us: i64,
+    ) -> bool {
+        self.records.retain(|tenant, _| tenants.contains(tenant));
+        let mut is_done = true;
+        for tenant in tenants {
+            let records = self.records.entry(tenant.clone()).or_default().clone();
+            let (round, mut engine) = (Preparation { records, end_us }, self.engine.clone());
+            engine.preparation = Some(round.clone());
+            for sql in statements {
+                let rows = engine.sql(tenant, sql, None);
+                is_done &= self.paced(Box::pin(async { rows.await.map(drop) })).await;
+            }
+            let indexes = engine.read_metrics(tenant, move |reader| {
+                let round = round.clone();
+                Box::pin(async move { reader.prepare(&round).await })
+            });
+            is_done &= self.paced(indexes).await;
+        }
+        is_done
+    }
+
+    /// Returns whether the work has succeeded.
+    async fn paced(&self, work: BoxFuture<'static, Result<(), QueryError>>) -> bool {
+        let start = Instant::now();
+        let result = work
+            .await
+            .inspect_err(|error| tracing::debug!(%error, "states were not computed ahead"));
+        sleep((start.elapsed() * PAUSE_FACTOR).min(self.interval.saturating_mul(2))).await;
+        result.is_ok()
+    }
+}
 
 impl Engine {
-    /// Keeps the states of the aggregates that are in use ready for their next request.
-    #[boxed]
-    pub async fn keep_states_ready(&self) -> Infallible {
-        loop {
-            sleep(INTERVAL).await;
-            self.compute_states_ahead(3 * INTERVAL).await;
-        }
-    }
-
-    /// One round of that, for the aggregates that were not used within `idle`.
-    #[boxed]
-    pub async fn compute_states_ahead(&self, idle: Duration) {
-        for one in self.in_use.waiting(idle) {
-            let (start, engine) = (Instant::now(), self.clone());
-            let work = async move { engine.compute_ahead(&one).await };
-            if let Err(error) = self.spawn(Purpose::Query, DEADLINE, work).result().await {
-                tracing::debug!(%error, "states were not computed ahead");
-            }
-            sleep(start.elapsed() * PAUSE_FACTOR).await;
-        }
-    }
-
     async fn compute_ahead(&self, one: &Use) -> Result<(), QueryError> {
         let failed = |error| QueryError::of(error, self.limits.memory_bytes);
         let events = Events::pin(one.tenant(), None, &self.hot, self.lake.as_deref()).await?;

@@ -18,7 +18,7 @@ pub use crate::computed::row::{is_identity_call, is_product_event};
 pub use crate::functions::arena::Texts;
 pub use crate::functions::calendar::{Calendar, Grain};
 pub use crate::functions::percentile::{Percentile, percentile};
-pub use crate::functions::value_counts::{VALUES_MAX, ValueCount, ValueCounts};
+pub use crate::functions::value_counts::{BUCKET_VALUES_MAX, ValueCount, ValueCounts};
 pub use crate::functions::window_funnel::attempt::{Mode, Rules, STEPS_MAX, Window};
 pub use crate::functions::{CohortRetention, CohortRule, EXACT_SUM, TIME_BUCKET, WindowFunnel};
 pub use crate::runtime::Attempts;

@@ -27,12 +27,16 @@ use std::sync::Arc;
 
 use datafusion::common::Result;
 use datafusion::execution::SendableRecordBatchStream;
+use datafusion::physical_plan::EmptyRecordBatchStream;
+use futures::TryStreamExt as _;
 use futures::future::BoxFuture;
+use watershed_lake::FileToRead;
 use watershed_schema::{NodeId, TenantId};
 
 use crate::nodes::Distribution;
 use crate::runtime::{self, Scope};
 use crate::session::Executable;
+use crate::states::{Gather, Preparation};
 use crate::{Engine, Optimization, states};
 use coordinator::Coordinator;
 use stages::Stages;
@@ -45,6 +49,8 @@ struct Proposal<'a> {
     /// The nodes to invite, this one first.
     nodes: Vec<NodeId>,
     stages: Stages,
+    /// Whether each settled file must go to the node that has its states.
+    is_prepared: bool,
 }
 
 impl Engine {
@@ -56,10 +62,14 @@ impl Engine {
         plan: Executable,
     ) -> BoxFuture<'a, Result<SendableRecordBatchStream>> {
         Box::pin(async move {
+            if let Some(round) = &self.preparation {
+                return self.prepare_share(tenant, plan, round).await;
+            }
             let Some(Proposal {
                 distribution,
                 nodes,
                 mut stages,
+                is_prepared,
             }) = self.propose(tenant, &plan)?
             else {
                 return self.execute_here(plan);
@@ -75,7 +85,7 @@ impl Engine {
             if coordinator.workers() < nodes.len() {
                 stages = Stages::of(self, tenant, &plan, coordinator.workers())?;
             }
-            coordinator.run(stages, &plan.context).await
+            coordinator.run(stages, is_prepared, &plan.context).await
         })
     }
 
@@ -83,6 +93,39 @@ impl Engine {
     pub(crate) fn execute_here(&self, mut query: Executable) -> Result<SendableRecordBatchStream> {
         query.plan = states::apply(query.plan, &query.context, Some(&self.in_use))?;
         query.execute()
+    }
+
+    /// Computes the states of the settled files that the plan would assign to this node.
+    async fn prepare_share(
+        &self,
+        tenant: &TenantId,
+        query: Executable,
+        round: &Preparation,
+    ) -> Result<SendableRecordBatchStream> {
+        let nodes = self.workers(tenant);
+        let is_own = |file: &FileToRead| shares::owner(file, &nodes) == 0;
+        for gather in states::of_settled_files(&query.plan, &query.context)? {
+            let gather = Arc::new(gather.preparing(round, &is_own));
+            let mut large = gather.start(Arc::clone(&query.context));
+            while large.try_next().await?.is_some() {}
+        }
+        Ok(Box::pin(EmptyRecordBatchStream::new(query.plan.schema())))
+    }
+
+    /// The nodes for a query of the tenant, this one first. None if it stays on this one.
+    fn workers(&self, tenant: &TenantId) -> Vec<NodeId> {
+        let scope = Scope::current();
+        let is_on = !scope.placement.lock().is_local && runtime::is_on(Optimization::Distribution);
+        let Some(distribution) = self.distribution.as_ref().filter(|_| is_on) else {
+            return Vec::new();
+        };
+        let mut nodes = distribution.settings.nodes.others();
+        nodes.retain(|node| !scope.placement.lock().lost.contains(node));
+        // A tenant keeps its nodes, and so their caches.
+        nodes.sort_by_key(|node| shares::rank(tenant.as_str(), 0, *node));
+        nodes.insert(0, distribution.settings.nodes.me());
+        nodes.truncate(WORKERS_MAX);
+        nodes
     }
 
     /// The stages of a plan as text, if it would be distributed.
@@ -98,27 +141,23 @@ impl Engine {
         let Some(distribution) = &self.distribution else {
             return Ok(None);
         };
-        let (settings, scope) = (&distribution.settings, Scope::current());
-        if scope.placement.lock().is_local
-            || !runtime::is_on(Optimization::Distribution)
-            || !shares::is_large(&plan.plan, settings)?
-        {
-            return Ok(None);
-        }
-        let mut nodes = settings.nodes.others();
-        nodes.retain(|node| !scope.placement.lock().lost.contains(node));
-        // A tenant keeps its nodes, and so their caches.
-        nodes.sort_by_key(|node| shares::rank(tenant.as_str(), 0, *node));
-        nodes.insert(0, settings.nodes.me());
-        nodes.truncate(WORKERS_MAX);
+        let (settings, nodes) = (&distribution.settings, self.workers(tenant));
         if nodes.len() < 2 {
             return Ok(None);
         }
+        let is_prepared = states::of_settled_files(&plan.plan, &plan.context)?
+            .iter()
+            .any(Gather::is_prepared);
+        let rows_min = if is_prepared { 0 } else { settings.rows_min };
+        if !shares::is_large(&plan.plan, &*settings.nodes, rows_min)? {
+            return Ok(None);
+        }
         let stages = Stages::of(self, tenant, plan, nodes.len())?;
-        Ok(stages.pay(settings).then_some(Proposal {
+        Ok(stages.pay(&*settings.nodes, rows_min).then_some(Proposal {
             distribution,
             nodes,
             stages,
+            is_prepared,
         }))
     }
 }

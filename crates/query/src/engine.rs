@@ -1,6 +1,7 @@
 //! The query engine of a node, and its limits.
 
 mod running;
+mod watch;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,11 +18,13 @@ use crate::optimization::Switches;
 use crate::persons::LinkCache;
 use crate::runtime::disk::Disk;
 use crate::runtime::{Overflow, cores};
+use crate::scan::subset::Subset;
 use crate::series_cache::{MetricSettings, SeriesCache};
-use crate::states::InUse;
+use crate::states::{InUse, Preparation};
 use crate::{Frame, HotTier, Optimization, Progress, SpillSettings, SpillUsage, postgres};
 
 pub(crate) use running::start_for;
+pub use watch::Watch;
 
 /// The default number of queries that run at once, for each core.
 const QUERIES_PER_CORE: usize = 4;
@@ -50,7 +53,9 @@ pub struct Engine {
     pub(crate) link_cache: Arc<LinkCache>,
     pub(crate) series_cache: Arc<SeriesCache>,
     pub(crate) in_use: Arc<InUse>,
-    /// Updated by analytics as they run.
+    /// If it is set, a statement only computes its states, and returns no rows.
+    pub(crate) preparation: Option<Preparation>,
+    /// Updated by queries as they run.
     pub(crate) progress: Progress,
     pub(crate) concurrency: usize,
     /// A permit for each query that may run.
@@ -62,6 +67,7 @@ pub struct Engine {
     pub(crate) shows_storage: bool,
     pub(crate) usage: Option<Arc<dyn crate::UsageSource>>,
     pub(crate) frame: Option<Arc<Frame>>,
+    pub(crate) subset: Option<Arc<Subset>>,
     pub(crate) postgres: Option<Arc<postgres::Session>>,
     pub(crate) distribution: Option<Arc<Distribution>>,
     pub(crate) overflow: Overflow,
@@ -83,6 +89,7 @@ impl Engine {
             link_cache: Arc::new(LinkCache::new(Placeholders::default(), usize::MAX)),
             series_cache: Arc::new(SeriesCache::new(MetricSettings::default())),
             in_use: Arc::default(),
+            preparation: None,
             progress: Progress::default(),
             concurrency,
             slots: Arc::new(Semaphore::new(concurrency)),
@@ -91,6 +98,7 @@ impl Engine {
             shows_storage: false,
             usage: None,
             frame: None,
+            subset: None,
             postgres: None,
             distribution: None,
             overflow: Overflow::default(),
@@ -256,7 +264,7 @@ impl Engine {
         self
     }
 
-    /// The same engine, for one analytics request that counts what it reads in `progress`.
+    /// The same engine, for one request that counts what it reads in `progress`.
     #[must_use]
     pub fn watched(&self, progress: Progress) -> Self {
         Self {
@@ -272,6 +280,33 @@ impl Engine {
             frame: Some(Arc::new(frame)),
             ..self.clone()
         }
+    }
+
+    /// The same engine, whose statements see only a subset of the events.
+    #[must_use]
+    pub fn within(&self, subset: Arc<Subset>) -> Self {
+        use Optimization::{CachedStates, Distribution, HeaderCounts, ManifestCounts, Search};
+        let engine = Self {
+            subset: Some(subset),
+            ..self.clone()
+        };
+        // These take whole files and batches.
+        engine.without(&[
+            CachedStates,
+            Distribution,
+            HeaderCounts,
+            ManifestCounts,
+            Search,
+        ])
+    }
+
+    /// The rows of the longest slice of a file.
+    #[must_use]
+    pub fn slice_rows(&self) -> u64 {
+        let lake = self.lake.as_deref();
+        lake.map_or(watershed_lake::storage::SLICE_ROWS as u64, |lake| {
+            lake.slice_rows()
+        })
     }
 
     /// The same engine, for one statement of a PostgreSQL client.

@@ -43,10 +43,11 @@ use watershed_execution::{
     persons, plans, progress, runtime, scan, series_cache, spill, states,
 };
 
+pub use ahead::{Settled, WorkAhead};
 pub use analysis::json_paths::JsonPathsRequest;
 pub use analysis::range::time_bounds;
 pub use condition::{Condition, Conditions};
-pub use engine::{Engine, Limits};
+pub use engine::{Engine, Limits, Watch};
 pub use error::{ErrorKind, QueryError, SearchIncomplete};
 pub use frame::Frame;
 pub use functions::function_names;
@@ -61,6 +62,7 @@ pub use progress::Progress;
 pub use runtime::disk::{SpillSettings, SpillUsage};
 pub use runtime::threads::{Threads, request_threads, set_query_niceness};
 pub use runtime::width::of_batch as batch_bytes;
+pub use scan::subset::{SampleSize, Subset, TracePart};
 pub use search_text::{
     SearchPurpose, SearchTerm, TEMPLATE_FIELD, search_condition, search_field, search_purpose,
     search_terms,

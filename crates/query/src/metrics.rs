@@ -79,11 +79,11 @@ impl Engine {
         })
     }
 
-    fn read_metrics<T: Send + 'static>(
+    pub(crate) fn read_metrics<T: Send + 'static>(
         &self,
         tenant: &TenantId,
-        read: impl Fn(Arc<Reader>) -> Pending<T> + Send + Sync + 'static,
-    ) -> Pending<T> {
+        read: impl Fn(Arc<Reader>) -> BoxFuture<'static, Result<T, QueryError>> + Send + Sync + 'static,
+    ) -> BoxFuture<'static, Result<T, QueryError>> {
         let tenant = tenant.clone();
         self.run_query(|engine| async move {
             let pool = Arc::new(QueryPool::new(engine.limits.memory_bytes));
@@ -116,7 +116,7 @@ impl Statements for Engine {
             let session = session::for_queries(memory_bytes, cores()).map_err(failed)?;
             let (tenant, needs) = (events.tenant.clone(), Needs::of(sql));
             let events = session.read_table(events).map_err(failed)?;
-            let events = Box::pin(self.with_computed(&tenant, &needs, events)).await?;
+            let events = Box::pin(self.with_computed(&tenant, &needs, events, None)).await?;
             (session.register_table("events", events.into_view())).map_err(failed)?;
             let query = Box::pin(session.sql(sql)).await.map_err(failed)?;
             let mut query = Executable::of(query).await.map_err(failed)?;

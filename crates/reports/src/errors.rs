@@ -11,7 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use watershed_grouping::{is_earlier, short_type};
-use watershed_query::QueryError;
+use watershed_query::{ErrorKind, QueryError};
 use watershed_schema::DAY_US;
 use watershed_supervision::boxed;
 
@@ -21,7 +21,7 @@ pub use marks::{Change, ErrorStatus, Marks};
 use crate::Reader;
 use crate::selection::{Axis, Selection, time};
 use marks::check_fingerprint;
-use sql::Statements;
+use sql::{Packing, Statements};
 
 const GROUPS_MAX: usize = 500;
 /// The time before a range in which the first occurrence is looked for.
@@ -135,6 +135,19 @@ impl Marks {
     }
 }
 
+/// Statements with the states of the list, and of the first and last times of its groups.
+pub(crate) fn prepared(selection: &Selection) -> Result<[String; 2], QueryError> {
+    let marks = Marks::default();
+    let sql = Statements::new(selection, &marks)?;
+    let times = sql.extreme(
+        "min",
+        &[""],
+        selection.from_us - LOOKBACK_US,
+        selection.to_us,
+    );
+    Ok([sql.groups(None, 1, Packing::All), times])
+}
+
 impl Reader {
     /// Lists the groups. Counting their persons reads the whole range a second time.
     #[boxed]
@@ -146,8 +159,7 @@ impl Reader {
         counts_persons: bool,
     ) -> Result<ErrorGroups, QueryError> {
         let sql = Statements::new(selection, marks)?;
-        let mut rows: Vec<Row> = self.select(sql.groups(None, GROUPS_MAX + 2)).await?;
-        rows.retain(|row| !row.fingerprint.is_empty());
+        let mut rows = self.error_rows(&sql, None, GROUPS_MAX + 1).await?;
         let is_truncated = rows.len() > GROUPS_MAX;
         rows.truncate(GROUPS_MAX);
         let mut groups = self.groups(&sql, rows, counts_persons).await?;
@@ -174,16 +186,15 @@ impl Reader {
             false => Vec::new(),
         };
         let wanted = marks.group(newest.first().map_or(fingerprint, |one| &one.fingerprint));
-        let mut rows: Vec<Row> = self.select(sql.groups(Some(wanted), 1)).await?;
+        let mut rows = self.error_rows(&sql, Some(wanted), 1).await?;
         if let Some(joined) = rows.first().filter(|row| row.fingerprint != wanted) {
-            rows = self
-                .select(sql.groups(Some(&joined.fingerprint), 1))
-                .await?;
+            rows = self.error_rows(&sql, Some(&joined.fingerprint), 1).await?;
         }
-        let Some(group) = self.groups(&sql, rows, true).await?.pop() else {
+        let Some(mut group) = self.groups(&sql, rows, false).await?.pop() else {
             return Ok(None);
         };
-        let persons: Vec<Value> = self.select(sql.person_ids(&group.fingerprint)).await?;
+        let persons: Vec<Value> = self.select(sql.persons(&group.fingerprint)).await?;
+        group.persons = persons.first().map_or(Some(0), |row| row["total"].as_i64());
         Ok(Some(ErrorDetails {
             axis: selection.axis(),
             person_ids: persons.iter().map(|row| row["who"].clone()).collect(),
@@ -216,6 +227,22 @@ impl Reader {
             to_us: to_us + shift_us,
         };
         Box::pin(self.error(&moved, marks, &last.fingerprint)).await
+    }
+
+    async fn error_rows(
+        &self,
+        sql: &Statements<'_>,
+        wanted: Option<&str>,
+        limit: usize,
+    ) -> Result<Vec<Row>, QueryError> {
+        match self.select(sql.groups(wanted, limit, Packing::All)).await {
+            Err(busy @ QueryError::Busy { .. }) => Err(busy),
+            Err(error) if error.kind() == ErrorKind::ResourceExhausted => {
+                self.select(sql.groups(wanted, limit, Packing::ByTrace))
+                    .await
+            }
+            rows => rows,
+        }
     }
 
     /// One event for each trace, or more if that is of a process. Missing context comes from the trace.

@@ -9,13 +9,16 @@
 )]
 
 mod analytics;
+mod draw;
 pub mod errors;
 mod exact;
 mod largest;
+mod map;
 pub mod measures;
 pub mod outliers;
 pub mod patterns;
 pub mod people;
+pub mod prepared;
 mod reader;
 pub mod sample;
 mod selection;

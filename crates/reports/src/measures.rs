@@ -7,7 +7,7 @@ use watershed_panels::{Labels, Measure};
 use watershed_query::{Frame, QueryError, search_condition, search_field, search_terms};
 use watershed_traces::BIN_SQL;
 
-use crate::errors::{self, Marks};
+use crate::errors::sql::{self as errors, Packing};
 use crate::selection::MICROS;
 use crate::services::REQUESTS;
 use crate::vitals;
@@ -87,7 +87,7 @@ pub fn statement(
         Measure::LatencyP50 => percentile(50),
         Measure::LatencyP95 => percentile(95),
         Measure::LatencyP99 => percentile(99),
-        Measure::Exceptions => "count(*)".to_owned(),
+        Measure::Exceptions => "coalesce(sum(n), 0)".to_owned(),
         Measure::Lcp | Measure::Inp | Measure::Cls | Measure::Fcp | Measure::Ttfb => {
             vitals::P75.to_owned()
         }
@@ -123,12 +123,11 @@ fn parts(
     bucket: impl Fn(&str) -> String,
 ) -> Result<String, QueryError> {
     if measure == Measure::Exceptions {
-        let condition = errors::sql::condition(search, variables, "true")?;
-        let occurrences = errors::sql::occurrences(&condition, &Marks::default(), keys);
+        let condition = errors::condition(&search_terms(search, variables)?, "true");
+        let occurrences =
+            errors::occurrences(&[condition], keys, Packing::ByTrace, &serde_json::json!({}));
         let bucket = bucket("last_us");
-        return Ok(format!(
-            "{occurrences} SELECT {bucket}, * FROM occurrences WHERE fingerprint <> ''"
-        ));
+        return Ok(format!("{occurrences} SELECT {bucket}, * FROM occurrences"));
     }
     let named = keys
         .iter()

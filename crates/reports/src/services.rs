@@ -10,10 +10,15 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use watershed_traces::{Error, Figures, Scope, Table, Tallies, Tally, time};
 
+use crate::selection::SHARED_US_MAX;
+
 /// The most services or operations of a report.
 pub const GROUPS_MAX: usize = 500;
 /// The spans that the figures of services count.
 pub(crate) const REQUESTS: &str = "is_request AND service_name IS NOT NULL";
+/// The step of six hours, and the one that longer ranges share. Each step has bins of durations, so
+/// a week in the first would be too large.
+pub(crate) const PREPARED_STEPS_US: [i64; 2] = [600_000_000, 3_600_000_000];
 const BUCKETS_MAX: i64 = 40;
 const STEPS_S: [i64; 16] = [
     1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 10_800, 21_600, 43_200, 86_400, 172_800,
@@ -60,17 +65,19 @@ pub struct Report {
 /// The statement for [`Report::of`]. The groups are operations if the scope names a service.
 #[must_use]
 pub fn sql(scope: &Scope) -> String {
+    in_steps(scope, Steps::of(scope).counted_us)
+}
+
+pub(crate) fn in_steps(scope: &Scope, step_us: i64) -> String {
     let group = if scope.service.is_empty() {
         "service_name, service_namespace, resource_ns"
     } else {
         "event_name, NULL, NULL"
     };
-    let steps = Steps::of(scope);
     format!(
-        "SELECT _requests({group}, (CAST(timestamp AS BIGINT) - ({})) / {}, duration_ms, is_error, \
+        "SELECT _requests({group}, (CAST(timestamp AS BIGINT) - ({})) / {step_us}, duration_ms, is_error, \
          {REQUESTS}, sample_weight) AS tallies FROM events WHERE {}",
-        steps.origin_us(),
-        steps.step_us,
+        Steps::of(scope).origin_us(),
         scope.condition()
     )
 }
@@ -79,6 +86,8 @@ pub fn sql(scope: &Scope) -> String {
 struct Steps {
     first_us: i64,
     step_us: i64,
+    /// The step of the statement, which divides `step_us`.
+    counted_us: i64,
     count: i64,
 }
 
@@ -88,7 +97,15 @@ impl Steps {
         let round = STEPS_S.into_iter().find(|step_s| *step_s >= least_s);
         let step_us = round.unwrap_or((least_s / 86_400 + 1) * 86_400) * 1_000_000;
         let first_us = scope.from_us.div_euclid(step_us) * step_us;
+        let is_shared = scope.service.is_empty()
+            && scope.search.is_empty()
+            && scope.to_us - scope.from_us <= SHARED_US_MAX;
         Self {
+            counted_us: if is_shared {
+                step_us.min(PREPARED_STEPS_US[1])
+            } else {
+                step_us
+            },
             first_us,
             step_us,
             count: (scope.to_us - first_us) / step_us + 1,
@@ -121,7 +138,9 @@ impl Report {
         let json = table.text("tallies");
         let tallies: Tallies = serde_json::from_str(json.unwrap_or_default())
             .map_err(|error| ArrowError::JsonError(error.to_string()))?;
-        let (steps, mut groups) = (Steps::of(scope), tallies.groups);
+        let steps = Steps::of(scope);
+        let tallies = tallies.coarser(steps.step_us / steps.counted_us);
+        let mut groups = tallies.groups;
         groups.sort_by(|(a, _), (b, _)| a.cmp(b));
         // The bits of positive numbers have their order.
         groups.sort_by_cached_key(|(_, tally)| Reverse(tally.figures(1).requests.to_bits()));

@@ -8,6 +8,7 @@
     reason = "every operation fails with a `Refusal`, whose variants are documented"
 )]
 
+mod ahead;
 mod alerts;
 mod analytics;
 mod cluster;
@@ -77,12 +78,12 @@ pub use watershed_notify::Notifier;
 pub use watershed_query::postgres;
 pub use watershed_query::{
     Description, Encoder, JsonPathsRequest, Listing, Lookup, Param, ParquetWriter, PromQuery,
-    function_names, request_threads,
+    Watch, function_names, request_threads,
 };
 pub use watershed_reports::errors::{ErrorDetails, ErrorGroups, ErrorStatus};
 pub use watershed_reports::outliers::Outliers;
 pub use watershed_reports::patterns::LogPatterns;
-pub use watershed_reports::people::{Persons, Session as SessionSummary};
+pub use watershed_reports::people::{Persons, PersonsWanted, Session as SessionSummary};
 pub use watershed_reports::services::Report as ServiceReport;
 pub use watershed_reports::vitals::WebVitals;
 pub use watershed_reports::{FacetsRequest, FacetsResponse, Selection, sample};

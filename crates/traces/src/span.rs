@@ -122,7 +122,6 @@ pub fn by_trace(spans: impl Iterator<Item = Span>) -> Vec<Vec<Span>> {
 pub enum Names {
     Services,
     Operations,
-    /// Also reads the column `data`.
     OperationsWithKinds,
 }
 
@@ -143,11 +142,25 @@ impl Names {
             Self::Operations => ("event_name", "", ""),
             Self::OperationsWithKinds => ("event_name", "", ", span_kind"),
         };
+        let mut all = scope.clone();
+        let service = std::mem::take(&mut all.service);
+        let rows = if service.is_empty() {
+            format!(
+                "(SELECT DISTINCT {column}{kind} FROM events WHERE {})",
+                all.condition()
+            )
+        } else {
+            // `CASE` keeps the service out of the scan, whose cached states then serve all services.
+            format!(
+                "(SELECT service_name, event_name, span_kind, count(*) AS n FROM events WHERE {} GROUP BY 1, 2, 3) \
+                 WHERE CASE WHEN n > 0 THEN service_name = {} END",
+                all.condition(),
+                watershed_schema::sql::literal(&service)
+            )
+        };
         format!(
-            "SELECT DISTINCT coalesce({column}, '{absent}') AS name{kind} \
-             FROM (SELECT DISTINCT {column}{kind} FROM events WHERE {}) \
-             ORDER BY name{kind} LIMIT {NAMES_MAX}",
-            scope.condition()
+            "SELECT DISTINCT coalesce({column}, '{absent}') AS name{kind} FROM {rows} \
+             ORDER BY name{kind} LIMIT {NAMES_MAX}"
         )
     }
 

@@ -282,6 +282,27 @@ impl Tallies {
         }
     }
 
+    /// The same requests in steps that are `factor` times as long.
+    #[must_use]
+    pub fn coarser(mut self, factor: i64) -> Self {
+        let joined = |counts: &[(i64, Counts)]| {
+            Vec::from_iter(counts.iter().map(|(step, counts)| (step / factor, *counts)))
+        };
+        let bytes = &mut self.bytes;
+        for (_, tally) in &mut self.groups {
+            let counts = joined(&std::mem::take(&mut tally.counts));
+            tally.add(&counts, &[], bytes);
+        }
+        for (step, tally) in std::mem::take(&mut self.steps) {
+            entry(&mut self.steps, step / factor, bytes).add(
+                &joined(&tally.counts),
+                &tally.bins,
+                bytes,
+            );
+        }
+        self
+    }
+
     /// The memory in use.
     #[must_use]
     pub fn bytes(&self) -> usize {

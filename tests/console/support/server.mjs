@@ -33,8 +33,8 @@ for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exi
 export const temporaryFolder = () => mkdtempSync(join(scratch, "data-"));
 
 /** Repeats assertions until they hold. @param {() => unknown} check */
-export async function eventually(check) {
-  const deadline = Date.now() + DEADLINE_MS;
+export async function eventually(check, deadlineMs = DEADLINE_MS) {
+  const deadline = Date.now() + deadlineMs;
   for (;;) {
     try {
       return await check();

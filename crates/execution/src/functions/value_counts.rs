@@ -22,6 +22,8 @@ use serde::{Deserialize, Serialize};
 
 /// Distinct values that are counted exactly.
 pub const VALUES_MAX: usize = 4096;
+/// The same for `_bucket_counts`, which counts the steps of a histogram.
+pub const BUCKET_VALUES_MAX: usize = 1 << 15;
 /// Longer values count in the total but are not listed.
 const VALUE_BYTES_MAX: usize = 1024;
 /// Counters per value while a batch is counted.
@@ -47,20 +49,35 @@ pub struct ValueCount {
     pub count: u64,
 }
 
-pub(super) fn function() -> AggregateUDF {
-    Function(Signature::any(1, Volatility::Immutable)).into()
+pub(super) fn functions() -> [AggregateUDF; 2] {
+    [
+        ("value_counts", VALUES_MAX),
+        ("_bucket_counts", BUCKET_VALUES_MAX),
+    ]
+    .map(|(name, values_max)| {
+        let signature = Signature::any(1, Volatility::Immutable);
+        AggregateUDF::from(Function {
+            name,
+            values_max,
+            signature,
+        })
+    })
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct Function(Signature);
+struct Function {
+    name: &'static str,
+    values_max: usize,
+    signature: Signature,
+}
 
 impl AggregateUDFImpl for Function {
     fn name(&self) -> &'static str {
-        "value_counts"
+        self.name
     }
 
     fn signature(&self) -> &Signature {
-        &self.0
+        &self.signature
     }
 
     fn return_type(&self, _: &[DataType]) -> Result<DataType> {
@@ -73,12 +90,16 @@ impl AggregateUDFImpl for Function {
     }
 
     fn accumulator(&self, _: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
-        Ok(Box::<Counter>::default())
+        Ok(Box::new(Counter {
+            values_max: self.values_max,
+            ..Counter::default()
+        }))
     }
 }
 
 #[derive(Debug, Default)]
 struct Counter {
+    values_max: usize,
     counts: HashMap<String, u64>,
     value_bytes: usize,
     total: u64,
@@ -90,7 +111,7 @@ impl Counter {
         if let Some(known) = self.counts.get_mut(value) {
             *known += count;
         } else if value.len() <= VALUE_BYTES_MAX {
-            if self.counts.len() == VALUES_MAX {
+            if self.counts.len() == self.values_max {
                 self.evict();
             }
             self.value_bytes += value.len();
@@ -118,7 +139,7 @@ impl Counter {
 
     fn evict(&mut self) {
         let mut counts: Vec<u64> = self.counts.values().copied().collect();
-        let median = *counts.select_nth_unstable(VALUES_MAX / 2).1;
+        let median = *counts.select_nth_unstable(self.values_max / 2).1;
         self.counts.retain(|_, count| *count > median);
         self.value_bytes = self.counts.keys().map(String::len).sum();
         self.max_error += median;

@@ -6,6 +6,8 @@
 //! Each unit is a task. A future that its parent does not poll would keep its place in the queue of
 //! a channel, a semaphore or a shared load, and block those behind it, the parent included.
 
+mod prepare;
+
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;
@@ -49,6 +51,8 @@ pub struct Gather {
     pub(super) progress: Progress,
     /// Set if no query waits. Then one scan runs at a time, and only uncut units are computed.
     pub(super) ahead: Option<Arc<Mutex<Ahead>>>,
+    /// Set for a built-in view. The files from this time on keep the states of their slices.
+    pub(super) recent_us: Option<i64>,
 }
 
 impl Gather {
@@ -61,6 +65,7 @@ impl Gather {
             parts: scan.parts()?,
             progress: scan.progress.clone(),
             ahead: None,
+            recent_us: None,
         })
     }
 
@@ -133,8 +138,11 @@ struct Run {
 impl Run {
     async fn all(self: &Arc<Self>) -> Result<()> {
         let gather = &*self.gather;
+        if let Some((ahead, recent_us)) = gather.ahead.as_ref().zip(gather.recent_us) {
+            return self.prepare(ahead, recent_us).await;
+        }
         let now_us = chrono::Utc::now().timestamp_micros();
-        let units = Unit::all(&gather.parts, gather.times, now_us);
+        let units = Unit::all(&gather.parts, gather.times, now_us, gather.is_prepared());
         let mut units = Vec::from_iter(units.into_iter().map(Arc::new));
         let Some(ahead) = &gather.ahead else {
             return self.merged(units, false, false).await.map(drop);
@@ -270,20 +278,28 @@ impl Run {
         })
     }
 
-    async fn of_slices(self: &Arc<Self>, unit: &Unit, part: &FilePart) -> Result<Option<State>> {
-        let _open = self.files.acquire().await;
+    /// The units of the slices within these times; `None` for a file that is one slice.
+    async fn slices(&self, part: &FilePart, times: Times) -> Result<Option<Vec<Arc<Unit>>>> {
         let slices = self.gather.pinned.slices(&part.file).await;
         let mut slices = slices.map_err(|error| DataFusionError::External(Box::new(error)))?;
         if slices.len() < 2 {
-            return self.of_rows(part, unit.times, false).await;
+            return Ok(None);
         }
         slices.retain(|slice| part.bytes.contains(&slice.start));
-        let units = Vec::from_iter(slices.into_iter().filter_map(|slice| {
+        let units = slices.into_iter().filter_map(|slice| {
             let (file, bytes) = (part.file.clone(), slice.bytes);
-            let cutting = unit.times.cutting(slice.times_us)?;
+            let cutting = times.cutting(slice.times_us)?;
             let unit = Unit::of_part(FilePart { file, bytes }, cutting, Rows::Scanned);
             Some(Arc::new(unit))
-        }));
+        });
+        Ok(Some(units.collect()))
+    }
+
+    async fn of_slices(self: &Arc<Self>, unit: &Unit, part: &FilePart) -> Result<Option<State>> {
+        let _open = self.files.acquire().await;
+        let Some(units) = self.slices(part, unit.times).await? else {
+            return self.of_rows(part, unit.times, false).await;
+        };
         let state = self.merged(units, unit.times.is_unbounded(), true).await?;
         if let Some(state) = &state {
             self.keep(unit, state, false).await?;

@@ -125,6 +125,7 @@ impl Use {
             parts: parts.collect(),
             progress: Progress::default(),
             ahead: Some(Arc::clone(&self.ahead)),
+            recent_us: None,
         })
     }
 }

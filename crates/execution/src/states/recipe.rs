@@ -10,6 +10,7 @@ use datafusion::datasource::memory::MemorySourceConfig;
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::Volatility;
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
+use datafusion::physical_expr::expressions::lit;
 use datafusion::physical_expr::projection::ProjectionExprs;
 use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_expr::{
@@ -101,6 +102,8 @@ impl Recipe {
         let conditions = predicate
             .iter()
             .flat_map(split_conjunction)
+            // A dynamic filter reaches another node as this constant.
+            .filter(|one| !lit(true).eq(*one))
             .filter(|one| !(times.take(one) || drops_dynamic && plans::is_dynamic(one)));
         let projection = source.projection().cloned();
         let mut recipe = Self {

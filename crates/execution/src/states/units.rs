@@ -45,7 +45,12 @@ impl Unit {
     }
 
     /// The units of a scan, the newest first.
-    pub(super) fn all(parts: &[FilePart], times: Times, now_us: i64) -> Vec<Self> {
+    pub(super) fn all(
+        parts: &[FilePart],
+        times: Times,
+        now_us: i64,
+        is_prepared: bool,
+    ) -> Vec<Self> {
         let bounds = || {
             parts
                 .iter()
@@ -59,6 +64,7 @@ impl Unit {
             let cutting = times.cutting(rows_us)?;
             // A scan has a fixed cost, so a file is one unless its slices are of use.
             let is_sliced = !cutting.is_unbounded()
+                || is_prepared && part.file.is_settled()
                 || parts.len() < 2 * cores()
                 || rows_us.is_some_and(|(first, _)| first <= oldest_us);
             let rows = if is_sliced {

@@ -127,6 +127,35 @@ impl States {
         true
     }
 
+    /// Whether a state is on disk, or in memory if there is no disk. That does not count as a use.
+    #[must_use]
+    pub fn has(&self, tenant: &TenantId, key: u128) -> bool {
+        match &self.disk {
+            Some(disk) => disk.folder.has(disk.id(tenant, key).name),
+            None => (self.kept.lock().tenants.get(tenant))
+                .is_some_and(|own| own.states.contains_key(&key)),
+        }
+    }
+
+    /// Frees the memory of a state that is on disk, and unless it `stays` there, its file too.
+    #[boxed]
+    pub async fn release(&self, tenant: &TenantId, key: u128, stays: bool) {
+        let Some(disk) = self.disk.clone().filter(|_| self.has(tenant, key)) else {
+            return;
+        };
+        if !stays {
+            let name = disk.id(tenant, key).name;
+            drop(spawn_blocking(move || disk.folder.remove(name)).await);
+        }
+        let kept = &mut *self.kept.lock();
+        if let Some(own) = kept.tenants.get_mut(tenant)
+            && let Some(state) = own.states.remove(&key)
+        {
+            own.bytes -= state.bytes();
+            kept.bytes -= state.bytes();
+        }
+    }
+
     async fn write(&self, tenant: &TenantId, key: u128, state: State) {
         if let Some(disk) = self.disk.clone().filter(|disk| !disk.folder.rests()) {
             let id = disk.id(tenant, key);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use watershed_lake::rest::{self, Login};
-use watershed_lake::storage::{BUCKET_SCHEMES, S3, is_in_bucket};
+use watershed_lake::storage::{BUCKET_SCHEMES, S3, SLICE_ROWS, is_in_bucket};
 use watershed_lake::{
     CACHE_BYTES_DEFAULT, DATA_CACHE_BYTES_DEFAULT, Encodings, FILTER_CACHE_BYTES_DEFAULT,
     Partitioning, STATE_CACHE_BYTES_DEFAULT, Secret, UnknownPartitioning, table_name,
@@ -82,6 +82,8 @@ pub struct LakeConfig {
     pub compaction_interval: DurationSetting,
     /// Target size of compacted files.
     pub compaction_target: SizeSetting,
+    /// Rows of the longest slice of time in a merged file, from 256 to 1048576. Samples grow with it.
+    pub slice_rows: usize,
     /// Memory for decoded rows during compaction. Compressed data takes about as much again.
     pub compaction_memory: SizeSetting,
     /// Time for which a replaced snapshot and its files are kept. Must exceed the longest query.
@@ -128,6 +130,10 @@ pub struct LakeConfig {
     /// Memory for the partial results of aggregates, which make repeated queries fast; 0 disables it.
     /// They take up to four times as much disk space, in `lake-cache/states`.
     pub state_cache: SizeSetting,
+    /// Interval at which the partial results of new files are computed ahead.
+    pub state_interval: DurationSetting,
+    /// The built-in views are computed ahead for a tenant with this many events in two days. 0: for none.
+    pub prepared_events: u64,
     /// S3 and compatible object stores.
     pub s3: S3Config,
 }
@@ -164,6 +170,7 @@ impl Default for LakeConfig {
             compaction: true,
             compaction_interval: DurationSetting::from_secs(600),
             compaction_target: SizeSetting(128 << 20),
+            slice_rows: SLICE_ROWS,
             compaction_memory: SizeSetting(64 << 20),
             // A commit a minute is 1 440 snapshots a day, and each commit writes the list of all that stay.
             snapshot_retention: DurationSetting::from_secs(DAY_S),
@@ -185,6 +192,8 @@ impl Default for LakeConfig {
             disk_cache: SizeSetting(FILTER_CACHE_BYTES_DEFAULT),
             data_cache: SizeSetting(DATA_CACHE_BYTES_DEFAULT),
             state_cache: SizeSetting(STATE_CACHE_BYTES_DEFAULT),
+            state_interval: DurationSetting::from_secs(60),
+            prepared_events: 500_000,
             s3: S3Config::default(),
         }
     }

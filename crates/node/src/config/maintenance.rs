@@ -34,6 +34,9 @@ impl LakeConfig {
         if !(TARGET_MIN.0..=TARGET_MAX.0).contains(&self.compaction_target.0) {
             return range("lake.compaction_target", "must be 1MiB to 1GiB");
         }
+        if !(256..=1 << 20).contains(&self.slice_rows) {
+            return range("lake.slice_rows", "must be 256 to 1048576");
+        }
         if self.compaction_memory.0 < MEMORY_MIN.0 {
             return range("lake.compaction_memory", "must be at least 1MiB");
         }
@@ -41,6 +44,7 @@ impl LakeConfig {
             ("lake.compaction_interval", self.compaction_interval),
             ("lake.expiry_interval", self.expiry_interval),
             ("lake.retention_interval", self.retention_interval),
+            ("lake.state_interval", self.state_interval),
             ("lake.usage_interval", self.usage_interval),
             ("lake.upkeep_deadline", self.upkeep_deadline),
         ] {
@@ -185,6 +189,7 @@ mod tests {
     fn what_is_out_of_range_is_refused_by_name() {
         let cases = [
             ("compaction_target = \"1KiB\"", "lake.compaction_target"),
+            ("slice_rows = 1", "lake.slice_rows"),
             ("compaction_target = \"2GiB\"", "lake.compaction_target"),
             ("compaction_memory = \"1KiB\"", "lake.compaction_memory"),
             ("compaction_interval = \"0s\"", "lake.compaction_interval"),

@@ -135,6 +135,7 @@ impl Coordinator {
     pub(super) async fn run(
         mut self,
         stages: Stages,
+        is_prepared: bool,
         context: &TaskContext,
     ) -> Result<SendableRecordBatchStream> {
         let (distribution, end) = (Arc::clone(&self.distribution), CancellationToken::new());
@@ -144,10 +145,11 @@ impl Coordinator {
         let (plan, context) = hand_to_library(stages.plan, context, &nodes, &transport).await?;
         let mut shares = vec![Vec::new(); nodes.len()];
         for scan in &stages.scans {
-            for (all, share) in shares
-                .iter_mut()
-                .zip(scan.divide(&nodes, &*distribution.settings.nodes))
-            {
+            for (all, share) in shares.iter_mut().zip(scan.divide(
+                &nodes,
+                &*distribution.settings.nodes,
+                is_prepared,
+            )) {
                 all.push(share);
             }
         }

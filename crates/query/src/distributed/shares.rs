@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use crate::plans::Plan;
 use crate::scan::hot::HotScan;
 use crate::scan::lake::portable::{FilePart, LakeScan};
-use crate::{DistributionSettings, HotRange, Nodes};
+use crate::{HotRange, Nodes};
 
 /// The cost of a hot event in rows of the lake: on this node, and when it has to be fetched.
 const HOT_WEIGHT: u64 = 10;
@@ -42,16 +42,16 @@ pub(super) struct Share {
 }
 
 /// A quick test whether it is worth looking for stages.
-pub(super) fn is_large(plan: &Plan, settings: &DistributionSettings) -> Result<bool> {
+pub(super) fn is_large(plan: &Plan, nodes: &dyn Nodes, rows_min: u64) -> Result<bool> {
     let (mut rows, mut operators, mut is_recursive) = (0, 0, false);
     plan.apply(|node| {
-        rows += Scanned::of(node)?.map_or(0, |scan| scan.weight(&*settings.nodes));
+        rows += Scanned::of(node)?.map_or(0, |scan| scan.weight(nodes));
         operators += 1;
         // It runs its input many times, and a stage runs once.
         is_recursive |= node.is::<RecursiveQueryExec>();
         Ok(TreeNodeRecursion::Continue)
     })?;
-    Ok(rows >= settings.rows_min && operators <= OPERATORS_MAX && !is_recursive)
+    Ok(rows >= rows_min && operators <= OPERATORS_MAX && !is_recursive)
 }
 
 /// Orders the nodes for a key, in the same way on all coordinators (rendezvous hashing).
@@ -60,6 +60,12 @@ pub(super) fn rank(key: &str, part: u64, node: NodeId) -> u64 {
         &node.0.to_le_bytes(),
         xxh3_64_with_seed(key.as_bytes(), part),
     )
+}
+
+/// The position of the worker that computes the states of a settled file ahead.
+pub(super) fn owner(file: &FileToRead, workers: &[NodeId]) -> usize {
+    let first = (0..workers.len()).min_by_key(|at| rank(&file.path, 0, workers[*at]));
+    first.unwrap_or(0)
 }
 
 impl Scanned {
@@ -102,9 +108,24 @@ impl Scanned {
     }
 
     /// A share for each worker. The first one reads the shards whose leader is not among them.
-    pub(super) fn divide(&self, workers: &[NodeId], nodes: &dyn Nodes) -> Vec<Share> {
+    pub(super) fn divide(
+        &self,
+        workers: &[NodeId],
+        nodes: &dyn Nodes,
+        is_prepared: bool,
+    ) -> Vec<Share> {
         match self {
-            Self::Lake(files) => divide_files(files, workers),
+            Self::Lake(files) => {
+                let has_states = |file: &FileToRead| is_prepared && file.is_settled();
+                let (owned, others): (Vec<_>, Vec<_>) = files.iter().cloned().partition(has_states);
+                let mut shares = divide_files(&others, workers);
+                for file in owned {
+                    let (share, bytes) = (&mut shares[owner(&file, workers)], 0..file.size);
+                    share.bytes += file.size;
+                    share.files.push(FilePart { file, bytes });
+                }
+                shares
+            }
             Self::Hot { ranges, .. } => {
                 let mut shares = vec![Share::default(); workers.len()];
                 for range in ranges {

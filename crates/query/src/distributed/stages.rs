@@ -38,7 +38,7 @@ use crate::runtime::check_cancelled;
 use crate::session::Executable;
 use crate::spill::parts::InParts;
 use crate::spill::sort::ExternalSort;
-use crate::{DistributionSettings, Engine, Progress};
+use crate::{Engine, Nodes, Progress};
 
 /// Sending this many bytes of links costs about as much as a row of the query.
 const LINK_BYTES_PER_ROW: u64 = 16;
@@ -110,15 +110,10 @@ impl Stages {
     }
 
     /// Whether the workers get enough of the work.
-    pub(super) fn pay(&self, settings: &DistributionSettings) -> bool {
-        let rows: u64 = self
-            .scans
-            .iter()
-            .map(|scan| scan.weight(&*settings.nodes))
-            .sum();
+    pub(super) fn pay(&self, nodes: &dyn Nodes, rows_min: u64) -> bool {
+        let rows: u64 = self.scans.iter().map(|scan| scan.weight(nodes)).sum();
         let link_bytes = self.links.as_ref().map_or(0, |links| links.bytes() as u64);
-        !self.scans.is_empty()
-            && rows.saturating_sub(link_bytes / LINK_BYTES_PER_ROW) >= settings.rows_min
+        !self.scans.is_empty() && rows.saturating_sub(link_bytes / LINK_BYTES_PER_ROW) >= rows_min
     }
 }
 

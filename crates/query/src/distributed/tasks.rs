@@ -10,6 +10,7 @@ use datafusion::common::{DataFusionError, Result, internal_err};
 use datafusion::execution::{SendableRecordBatchStream, SessionStateBuilder, TaskContext};
 use datafusion::physical_optimizer::PhysicalOptimizerRule as _;
 use datafusion::physical_optimizer::filter_pushdown::FilterPushdown;
+use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlanProperties as _, PlanProperties};
 use datafusion_distributed::{
@@ -106,8 +107,15 @@ impl Host for Tasks {
             plan = BelowJoins(Arc::new(FilterPushdown::new_post_optimization()))
                 .optimize(plan, config.options())?;
         }
-        let plan = states::apply(plan, &self.operators.context, None)?;
-        let plan = checkpoint::insert_below_exchange(plan)?;
+        // Its rows can be large, and are not collected into batches.
+        let is_ungrouped = plan
+            .downcast_ref::<AggregateExec>()
+            .is_some_and(|it| it.group_expr().is_empty());
+        let plan = states::apply_to_stage(plan, &self.operators.context)?;
+        let plan = match is_ungrouped {
+            true => checkpoint::insert(plan)?,
+            false => checkpoint::insert_below_exchange(plan)?,
+        };
         let properties =
             plans::unordered(plan.schema(), plan.output_partitioning().partition_count());
         let mut stages = self.stages.lock();

@@ -2,6 +2,7 @@
 
 use crate::support::{cold, hot};
 
+mod answers;
 mod constants;
 mod derived;
 mod distinct;
@@ -10,6 +11,7 @@ mod lookups;
 mod merged;
 mod model;
 mod points;
+mod prepared;
 mod search;
 mod series;
 mod slices;

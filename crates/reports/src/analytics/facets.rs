@@ -9,13 +9,14 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_query::analysis::field::Field;
 use watershed_query::analysis::range::{self, Range};
-use watershed_query::analysis::{VALUES_MAX, ValueCounts, filter};
+use watershed_query::analysis::{BUCKET_VALUES_MAX, ValueCounts, filter};
 use watershed_query::{QueryError, search_field};
 use watershed_schema::Kind;
 use watershed_schema::sql::literal;
 use watershed_supervision::boxed;
 
 use crate::Reader;
+use crate::selection::{SHARED_STEP_US, SHARED_US_MAX};
 
 const FIELDS_MAX: usize = 32;
 const LIMIT_DEFAULT: usize = 10;
@@ -28,7 +29,7 @@ const SUCCESS: i64 = 2;
 const FLAG_BITS: u32 = 2;
 const FLAGS: i64 = 1 << FLAG_BITS;
 const _: () = assert!(
-    BUCKETS_MAX as i64 * FLAGS <= VALUES_MAX as i64,
+    (BUCKETS_MAX as i64 + SHARED_US_MAX / SHARED_STEP_US) * FLAGS <= BUCKET_VALUES_MAX as i64,
     "the histogram must be exact"
 );
 
@@ -130,6 +131,26 @@ impl Reader {
     }
 }
 
+/// A statement with the states of all requests for these fields and this filter.
+pub(crate) fn prepared(
+    fields: &str,
+    filter: &str,
+    has_histogram: bool,
+    range: Range,
+) -> Result<String, QueryError> {
+    let request = FacetsRequest {
+        fields: fields.split(' ').map(str::to_owned).collect(),
+        filters: vec![filter.to_owned()],
+        ..FacetsRequest::default()
+    };
+    let histogram = Histogram {
+        start_us: 0,
+        width_us: SHARED_STEP_US,
+        step_us: SHARED_STEP_US,
+    };
+    statement(&request, range, has_histogram.then_some(histogram))
+}
+
 fn statement(
     request: &FacetsRequest,
     range: Range,
@@ -161,7 +182,12 @@ fn statement(
     values.extend(histogram.map(Histogram::key));
     let (mut counts, mut columns) = (vec!["count(*)".to_owned()], vec!["1".to_owned()]);
     for (index, value) in values.iter().enumerate() {
-        counts.push(format!("value_counts(facet_{index})"));
+        let function = if index < request.fields.len() {
+            "value_counts"
+        } else {
+            "_bucket_counts"
+        };
+        counts.push(format!("{function}(facet_{index})"));
         columns.push(format!("{value} AS facet_{index}"));
     }
     let mut conditions = vec![range::sql(range)];
@@ -181,6 +207,8 @@ fn statement(
 struct Histogram {
     start_us: i64,
     width_us: i64,
+    /// The statement counts in these steps, which divide the width.
+    step_us: i64,
 }
 
 impl Histogram {
@@ -200,13 +228,22 @@ impl Histogram {
         }
         // Keys that do not move with the range keep their cached states.
         let start_us = start_us.min(0);
-        Ok(Self { start_us, width_us })
+        let is_shared =
+            width_us % SHARED_STEP_US == 0 && to_us.saturating_sub(from_us) <= SHARED_US_MAX;
+        let step_us = if is_shared { SHARED_STEP_US } else { width_us };
+        Ok(Self {
+            start_us,
+            width_us,
+            step_us,
+        })
     }
 
     fn key(self) -> String {
-        let Self { start_us, width_us } = self;
+        let Self {
+            start_us, step_us, ..
+        } = self;
         format!(
-            "(((CAST(timestamp AS BIGINT) - ({start_us})) / {width_us}) << {FLAG_BITS}) \
+            "(((CAST(timestamp AS BIGINT) - ({start_us})) / {step_us}) << {FLAG_BITS}) \
              | ({ERROR} * CAST(is_error AS BIGINT) + {SUCCESS} * CAST((outcome = 'success') IS TRUE AS BIGINT))"
         )
     }
@@ -215,8 +252,9 @@ impl Histogram {
         let mut buckets = BTreeMap::new();
         for entry in counts.values {
             let key: i64 = entry.value.parse().map_err(internal)?;
-            let bucket = buckets.entry(key / FLAGS).or_insert_with(|| Bucket {
-                start: range::text(self.start_us + key / FLAGS * self.width_us),
+            let number = key / FLAGS / (self.width_us / self.step_us);
+            let bucket = buckets.entry(number).or_insert_with(|| Bucket {
+                start: range::text(self.start_us + number * self.width_us),
                 ..Bucket::default()
             });
             match key % FLAGS {

@@ -28,8 +28,7 @@ impl Reader {
         known: &KnownErrors,
     ) -> Result<Vec<Sample>, QueryError> {
         let sql = Statements::new(selection, marks)?;
-        let mut rows: Vec<Row> = self.select(sql.groups(None, 2 * GROUPS_MAX)).await?;
-        rows.retain(|row| !row.fingerprint.is_empty());
+        let rows = self.error_rows(&sql, None, 2 * GROUPS_MAX).await?;
         let is_unknown = |row: &&Row| !row.names().any(|name| known.0.lock().contains(name));
         let mut unknown = Vec::from_iter(rows.iter().filter(is_unknown).flat_map(Row::names));
         unknown.retain(|_| wanted != ErrorChange::Returned);

@@ -1,5 +1,6 @@
 //! The statements behind error groups.
 
+use serde_json::{Value, json};
 use watershed_grouping::{EARLIER_RELEASES, MESSAGE_TYPE, REPORT_GAP_US, is_earlier};
 use watershed_panels::Labels;
 use watershed_query::{QueryError, SearchTerm, search_terms};
@@ -18,8 +19,6 @@ const IS_MESSAGE: &str = "event_source = 'sentry' AND event_name = 'message'";
 /// The columns that mostly the first span of a trace has, and not the one that failed.
 const OF_TRACE: &str =
     "person_id person group_id group actor_id actor_name anonymous_id session_id";
-/// The report whose group an occurrence belongs to.
-const LEADING: &str = "ORDER BY precedence DESC, end_us DESC, own";
 /// Where an exception happened for the visitor.
 pub(super) const CONTEXT: [&str; 7] = [
     "session_id",
@@ -31,21 +30,21 @@ pub(super) const CONTEXT: [&str; 7] = [
     "device_type",
 ];
 
-/// The SQL condition for the exceptions of a search. A term about the person or the session may be met
-/// by any event of the trace within `times`.
-pub(crate) fn condition(
-    search: &str,
-    variables: &Labels,
-    times: &str,
-) -> Result<String, QueryError> {
-    let is_of_trace = |field: &String| {
+/// Whether any event of an exception's trace may meet a term.
+fn is_of_trace(term: &SearchTerm) -> bool {
+    let is_named = |field: &String| {
         OF_TRACE
             .split(' ')
             .any(|name| field.split('.').next() == Some(name))
     };
+    term.fields.iter().all(is_named)
+}
+
+/// The SQL condition for the exceptions of a search. The other events of their traces are within `times`.
+pub(crate) fn condition(terms: &[SearchTerm], times: &str) -> String {
     let part = |term: &SearchTerm| {
         let mut own = term.condition.clone();
-        if term.fields.iter().all(is_of_trace) {
+        if is_of_trace(term) {
             let traces = whole::having("trace_id", &[&own], times);
             own = format!("({own}) OR coalesce(trace_id, '') IN ({traces})");
         }
@@ -54,52 +53,87 @@ pub(crate) fn condition(
             if term.is_negated { " IS NOT TRUE" } else { "" }
         )
     };
-    let terms = search_terms(search, variables)?;
     let parts = terms.iter().map(part).chain([MAY_BE_EXCEPTION.to_owned()]);
-    Ok(Vec::from_iter(parts).join(" AND "))
+    Vec::from_iter(parts).join(" AND ")
 }
 
-/// The table `occurrences`: each failure with its group, its `culprit` and the `carried` values as `key0` and on.
+/// The same as conditions that share no trace. For a person or a session, each can be a lookup.
+fn disjoint(mut terms: Vec<SearchTerm>, times: &str) -> Vec<String> {
+    let Some(at) = terms
+        .iter()
+        .position(|term| !term.is_negated && is_of_trace(term))
+    else {
+        return vec![condition(&terms, times)];
+    };
+    let own = terms.remove(at).condition;
+    let (rest, traces) = (
+        condition(&terms, times),
+        whole::having("trace_id", &[&own], times),
+    );
+    vec![
+        format!("trace_id IN ({traces}) AND {rest}"),
+        format!("trace_id IS NULL AND ({own}) AND {rest}"),
+    ]
+}
+
+/// The reports that are packed into one value.
+#[derive(Clone, Copy)]
+pub(crate) enum Packing {
+    /// The state of a file is one row, but all reports must fit into memory.
+    All,
+    /// It is slower, and can spill to disk.
+    ByTrace,
+}
+
+/// The table `occurrences`: `n` failures with their group, their `culprit` and the `carried` values as `key0` and on.
 ///
 /// `watershed_grouping::Failures` joins the reports. One reporter is each logger, all requests, the children of a
-/// span, and Sentry's SDK. The first aggregate joins nothing, but its states are cached.
-/// Events without a fingerprint are in the group `''`: a condition would compute all fingerprints again.
-pub(crate) fn occurrences(condition: &str, marks: &Marks, carried: &[String]) -> String {
-    let each = |write: &dyn Fn(usize, &String) -> String| {
-        String::from_iter(
-            carried
-                .iter()
-                .enumerate()
-                .map(|(at, value)| write(at, value)),
-        )
-    };
-    let (read, led) = (
-        each(&|at, value| format!(", max({value}) AS key{at}")),
-        each(&|at, _| format!(", first_value(key{at} {LEADING}) AS key{at}")),
+/// span, and Sentry's SDK. The cached states do not depend on the `options` of `_occurrences`.
+pub(crate) fn occurrences(
+    conditions: &[String],
+    carried: &[String],
+    packing: Packing,
+    options: &Value,
+) -> String {
+    let read = String::from_iter(
+        carried
+            .iter()
+            .map(|value| format!(", CAST({value} AS TEXT)")),
     );
+    let keys =
+        (0..carried.len()).map(|at| format!(", array_element(description, {}) AS key{at}", at + 5));
+    let grouping = match packing {
+        Packing::All => "",
+        Packing::ByTrace => " GROUP BY scope",
+    };
+    let packed = conditions.iter().map(|condition| {
+        format!(
+            "SELECT _error_reports(scope, id, reporter, span_id, start_us, start_us + duration_us, message, description) AS reports
+             FROM (SELECT concat(coalesce(trace_id, id), ' ', service_name) AS scope, id, span_id, {MICROS} AS start_us,
+               CASE WHEN span_kind IN ('server', 'consumer') THEN '' WHEN event_type = 'trace' THEN coalesce(parent_id, id)
+                 WHEN event_source = 'sentry' THEN event_name
+                 ELSE concat(event_type, log_logger, CASE WHEN log_message IS NULL THEN '' ELSE ' line' END) END AS reporter,
+               CASE WHEN duration_ms IS NULL AND event_type = 'trace' THEN {REPORT_GAP_US}
+                 ELSE TRY_CAST(least(greatest(duration_ms, 0), 1e12) * 1000 AS BIGINT) END AS duration_us,
+               left({}, 300) AS message,
+               make_array(error_fingerprint, span_kind, left(exception_culprit(error_stack), 300),
+                 CAST(CASE WHEN json_get(attributes, 'error.fingerprint') IS NOT NULL THEN 4 ELSE 0 END
+                   + CASE WHEN error_stack IS NOT NULL THEN 2 ELSE 0 END
+                   + CASE WHEN event_type <> 'trace' THEN 1 ELSE 0 END AS TEXT){read}) AS description
+             FROM events WHERE {condition}){grouping}",
+            message()
+        )
+    });
+    let fields = ["description", "message", "n", "first_us", "last_us"];
     format!(
-        "WITH reports AS (
-           SELECT coalesce({}, '') AS own, service_name, trace_id, id, {MICROS} AS start_us, span_kind, max(span_id) AS span_id,
-             max(CASE WHEN span_kind IN ('server', 'consumer') THEN '' WHEN event_type = 'trace' THEN coalesce(parent_id, id)
-               WHEN event_source = 'sentry' THEN event_name
-               ELSE concat(event_type, log_logger, CASE WHEN log_message IS NULL THEN '' ELSE ' line' END) END) AS reporter,
-             max(TRY_CAST(least(greatest(duration_ms, 0), 1e12) * 1000 AS BIGINT)) AS duration_us, count(duration_ms) AS timed,
-             max(left({}, 300)) AS message, max(left(exception_culprit(error_stack), 300)) AS culprit,
-             max(CASE WHEN json_get(attributes, 'error.fingerprint') IS NOT NULL THEN 4 ELSE 0 END
-               + CASE WHEN error_stack IS NOT NULL THEN 2 ELSE 0 END + CASE WHEN event_type <> 'trace' THEN 1 ELSE 0 END) AS precedence{read}
-           FROM events WHERE {condition} GROUP BY 1, 2, 3, 4, 5, 6),
-         numbered AS (
-           SELECT *, _failure_number(scope, span_kind, reporter, own, message, culprit, span_id, start_us, end_us)
-               OVER (ORDER BY scope, end_us, start_us DESC, id ROWS CURRENT ROW) AS failure
-           FROM (SELECT *, concat(coalesce(trace_id, id), CASE WHEN own = '' THEN '-' ELSE ' ' END, service_name) AS scope,
-             start_us + CASE WHEN timed = 0 AND span_kind IS NOT NULL THEN {REPORT_GAP_US} ELSE duration_us END AS end_us FROM reports)),
-         occurrences AS (
-           SELECT first_value(own {LEADING}) AS fingerprint, string_agg(own, ' ') AS members, max(service_name) AS service_name,
-             min(start_us) AS first_us, max(start_us) AS last_us, first_value(culprit {LEADING}) AS culprit,
-             coalesce(first_value(message {LEADING}), max(message)) AS message{led}
-           FROM numbered GROUP BY failure)",
-        group_of(marks),
-        message()
+        "WITH occurrences AS (
+           SELECT array_element(description, 1) AS fingerprint, array_element(description, 3) AS culprit,
+             message, n, first_us, last_us{}
+           FROM (SELECT {} FROM (SELECT unnest(_occurrences(reports, {})) AS one FROM ({}))))",
+        String::from_iter(keys),
+        fields.map(|name| format!("get_field(one, '{name}') AS {name}")).join(", "),
+        literal(&options.to_string()),
+        Vec::from_iter(packed).join(" UNION ALL ")
     )
 }
 
@@ -150,20 +184,21 @@ pub(super) struct Statements<'a> {
     pub(super) selection: &'a Selection,
     pub(super) marks: &'a Marks,
     selected: String,
+    /// The same events, by [`disjoint`].
+    parts: Vec<String>,
 }
 
 impl<'a> Statements<'a> {
     pub(super) fn new(selection: &'a Selection, marks: &'a Marks) -> Result<Self, QueryError> {
         let Selection { from_us, to_us, .. } = *selection;
-        let own = condition(
-            &selection.search,
-            &Labels::new(),
-            &whole::around(from_us, to_us),
-        )?;
+        let terms = search_terms(&selection.search, &Labels::new())?;
+        let times = whole::around(from_us, to_us);
+        let in_range = |own: String| format!("{} AND {own}", between(from_us, to_us));
         Ok(Self {
             selection,
             marks,
-            selected: format!("{} AND {own}", between(from_us, to_us)),
+            selected: in_range(condition(&terms, &times)),
+            parts: disjoint(terms, &times).into_iter().map(in_range).collect(),
         })
     }
 
@@ -181,7 +216,7 @@ impl<'a> Statements<'a> {
     }
 
     /// The most frequent groups. With `wanted`, its own group comes first, and then those that its reports have joined.
-    pub(super) fn groups(&self, wanted: Option<&str>, limit: usize) -> String {
+    pub(super) fn groups(&self, wanted: Option<&str>, limit: usize, packing: Packing) -> String {
         let without_stack = format!(
             "CASE WHEN {IS_MESSAGE} AND error_stack IS NOT NULL
                THEN exception_fingerprint('{MESSAGE_TYPE}', concat(log_logger, ' ', log_template(log_message)), '') END"
@@ -190,27 +225,33 @@ impl<'a> Statements<'a> {
             "left(error_type, 200)",
             &without_stack,
             "left(service_version, 512)",
+            "left(service_name, 512)",
         ];
+        let options = json!({
+            "merged": Value::from_iter(self.marks.merged()),
+            "wanted": wanted,
+            "origin_us": self.selection.from_us,
+            "width_us": self.selection.bucket_us(),
+        });
         let wanted = wanted.map(literal);
         format!(
             "{}
-             SELECT fingerprint, count(*) AS count, min(first_us) AS first_us, max(last_us) AS last_us,
+             SELECT fingerprint, sum(n) AS count, min(first_us) AS first_us, max(last_us) AS last_us,
                max(key0) AS kind, last_value(message ORDER BY last_us, message) AS message, max(culprit) AS culprit,
-               array_slice(array_sort(array_agg(DISTINCT left(service_name, 512)), 'ASC', 'NULLS LAST'), 1, 20) AS services,
+               array_slice(array_sort(array_agg(DISTINCT key3), 'ASC', 'NULLS LAST'), 1, 20) AS services,
                array_slice(array_sort(array_agg(DISTINCT key2), 'DESC', 'NULLS LAST'), 1, 20) AS releases,
                max(key1) AS without_stack, {} AS trend
-             FROM (SELECT *, 1 AS n, {} AS bucket FROM occurrences WHERE {})
+             FROM (SELECT *, {} AS bucket FROM occurrences)
              GROUP BY 1 ORDER BY {}2 DESC, 1 LIMIT {limit}",
-            occurrences(&self.selected, self.marks, &carried.map(str::to_owned)),
+            occurrences(&self.parts, &carried.map(str::to_owned), packing, &options),
             trend(),
             self.selection.bucket("last_us"),
-            (wanted.as_ref()).map_or("true".to_owned(), |name| format!("contains(members, {name})")),
             wanted.map_or_else(String::new, |name| format!("fingerprint = {name} DESC, ")),
         )
     }
 
     /// The `min` or `max` of each group's times in a range, whatever the search. `CASE` keeps the list of
-    /// groups out of the scan, whose cached states then serve every list.
+    /// groups out of the scan and both times in it, so that its cached states serve every request.
     pub(super) fn extreme(
         &self,
         aggregate: &str,
@@ -219,11 +260,11 @@ impl<'a> Statements<'a> {
         to_us: i64,
     ) -> String {
         format!(
-            "SELECT fingerprint, {aggregate}(value) AS value FROM (
-               SELECT {} AS fingerprint, value FROM (
-                 SELECT error_fingerprint, {aggregate}({MICROS}) AS value FROM events
-                 WHERE {} AND {MAY_BE_EXCEPTION} GROUP BY 1))
-             WHERE CASE WHEN value IS NOT NULL THEN fingerprint IN ({}) END GROUP BY 1",
+            "SELECT fingerprint, {aggregate}({aggregate}_us) AS value FROM (
+               SELECT {} AS fingerprint, min_us, max_us FROM (
+                 SELECT error_fingerprint, CAST(min(timestamp) AS BIGINT) AS min_us, CAST(max(timestamp) AS BIGINT) AS max_us
+                 FROM events WHERE {} AND {MAY_BE_EXCEPTION} GROUP BY 1))
+             WHERE CASE WHEN min_us <= max_us THEN fingerprint IN ({}) END GROUP BY 1",
             group_of(self.marks),
             between(from_us, to_us),
             list(groups.iter().copied())
@@ -254,10 +295,12 @@ impl<'a> Statements<'a> {
         )
     }
 
-    pub(super) fn person_ids(&self, group: &str) -> String {
+    /// The first persons of a group, each with the number of all.
+    pub(super) fn persons(&self, group: &str) -> String {
         let affected = self.affected(&[group]);
         format!(
-            "{affected} SELECT DISTINCT who FROM affected WHERE who IS NOT NULL ORDER BY 1 LIMIT 20"
+            "{affected} SELECT who, count(*) OVER () AS total
+             FROM (SELECT DISTINCT who FROM affected WHERE who IS NOT NULL) ORDER BY 1 LIMIT 20"
         )
     }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use watershed_grouping::is_earlier;
-use watershed_query::QueryError;
+use watershed_query::{ErrorKind, QueryError};
 use watershed_supervision::boxed;
 
 use super::marks::Mark;
@@ -15,6 +15,8 @@ use crate::{Reader, Selection};
 
 /// The most frequent groups that a mark passes on to. The others are open.
 const SUCCESSORS_MAX: usize = 100;
+/// The search of the past gets this fraction of the deadline.
+const DEADLINE_SHARE: u32 = 4;
 
 #[derive(Deserialize)]
 struct Row {
@@ -37,6 +39,8 @@ impl Reader {
     /// Completes the marks, and returns those that have changed, which the caller stores.
     ///
     /// The first search starts 30 days before a mark. If that finds nothing, later ones read only their selection's range.
+    /// If it takes too long, the marks are completed for this range and not returned. The states of the files that it has
+    /// read stay, so the next request continues it.
     #[boxed]
     pub async fn find_successors(
         &self,
@@ -57,7 +61,18 @@ impl Reader {
             to_us = to_us.max(chrono::Utc::now().timestamp_micros());
         }
         let names = Vec::from_iter(open.iter().copied().flat_map(unknown));
-        let rows: Vec<Row> = self.select(sql::successors(&names, from_us, to_us)).await?;
+        let mut brief = self.clone();
+        brief.engine = brief
+            .engine
+            .with_deadline(self.engine.deadlines()[0] / DEADLINE_SHARE);
+        let (rows, is_complete): (Vec<Row>, _) =
+            match brief.select(sql::successors(&names, from_us, to_us)).await {
+                Err(error) if error.kind() == ErrorKind::DeadlineExceeded => {
+                    let sql = sql::successors(&names, selection.from_us, selection.to_us);
+                    (self.select(sql).await?, false)
+                }
+                rows => (rows?, true),
+            };
         let mut found = BTreeMap::<&str, Vec<String>>::new();
         for row in rows.iter().filter(|row| !row.fingerprint.is_empty()) {
             for name in row.earlier.split_whitespace() {
@@ -79,6 +94,10 @@ impl Reader {
         };
         let changed = BTreeMap::from_iter(open.into_iter().filter_map(completed));
         marks.extend(changed.clone());
-        Ok(changed)
+        Ok(if is_complete {
+            changed
+        } else {
+            BTreeMap::new()
+        })
     }
 }

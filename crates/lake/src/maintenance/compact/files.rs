@@ -9,12 +9,12 @@ use iceberg::writer::file_writer::location_generator::{FileNameGenerator, Locati
 use parking_lot::Mutex;
 use uuid::Uuid;
 
-use crate::LakeError;
 use crate::derived::TEMPLATE_VERSION;
 use crate::format::encoding::Grade;
 use crate::format::paths::Folders;
 use crate::maintenance::expire::gone;
 use crate::storage::Files;
+use crate::{FileToRead, LakeError};
 
 /// The prefix of a settled file's name, which is the only record of its grade.
 pub(crate) const SETTLED: &str = "settled";
@@ -47,6 +47,14 @@ pub(crate) fn grade_of(path: &str) -> Grade {
     match Name::of(path).kind {
         SETTLED => Grade::Settled,
         _ => Grade::Fresh,
+    }
+}
+
+impl FileToRead {
+    /// Whether it is in the form that it normally keeps.
+    #[must_use]
+    pub fn is_settled(&self) -> bool {
+        grade_of(&self.path) == Grade::Settled
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use fastrand::Rng;
 use watershed_lake::storage::Files;
 use watershed_lake::{CompactionLimits, DeleteFilter, STATE_CACHE_BYTES_DEFAULT};
-use watershed_query::{Engine, Limits, Optimization};
+use watershed_query::{Engine, Limits, Optimization, WorkAhead};
 use watershed_schema::{BatchBuilder, Column, DAY_US, Epoch, TenantId};
 
 use super::cold::{Cold, HOUR_US, LIMITS, SHARD, disk_cache, open_with, trace};
@@ -369,7 +369,7 @@ async fn states_are_computed_ahead_for_what_was_used_twice() {
     }
     world.add(now_us - DAY_US);
     world.archive().await;
-    engine.compute_states_ahead(Duration::ZERO).await;
+    WorkAhead::new(&engine, Duration::ZERO).for_used().await;
     let expected = run(&world.engine(Optimization::ALL), &twice).await.unwrap();
     assert_eq!(world.counted(&engine, &twice).await, (expected, 0));
     assert!(world.counted(&engine, &once).await.1 > 0);
@@ -386,7 +386,7 @@ async fn work_ahead_does_not_repeat_what_it_cannot_keep() {
         );
         let reads_ahead = async |world: &World| {
             world.cold.store.take("");
-            engine.compute_states_ahead(Duration::ZERO).await;
+            WorkAhead::new(&engine, Duration::ZERO).for_used().await;
             world.cold.store.take(".parquet").len()
         };
         for day in 0..files {

@@ -27,6 +27,8 @@ pub(crate) struct Counting {
     inner: LocalFileSystem,
     request: Mutex<BTreeMap<String, usize>>,
     rounds: watch::Sender<Rounds>,
+    /// Reads of the files with this in their path never end.
+    pub(crate) stalled: Mutex<Option<String>>,
 }
 
 /// Reads of data files that wait, to be answered together.
@@ -88,7 +90,11 @@ impl Counting {
         drop(self.rounds.subscribe().wait_for(is_over).await);
     }
 
-    fn note(&self, path: &Path) {
+    async fn note(&self, path: &Path) {
+        let stalled = self.stalled.lock().expect("whole").clone();
+        if stalled.is_some_and(|part| path.as_ref().contains(&part)) {
+            std::future::pending::<()>().await;
+        }
         *self
             .request
             .lock()
@@ -124,7 +130,7 @@ impl ObjectStore for Counting {
     }
 
     async fn get_opts(&self, path: &Path, options: GetOptions) -> Result<GetResult> {
-        self.note(path);
+        self.note(path).await;
         if path.extension() == Some("parquet") {
             self.wait_for_round().await;
         }
@@ -132,7 +138,7 @@ impl ObjectStore for Counting {
     }
 
     async fn get_ranges(&self, path: &Path, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {
-        self.note(path);
+        self.note(path).await;
         self.inner.get_ranges(path, ranges).await
     }
 

@@ -1,0 +1,108 @@
+//! Computes the states of settled files for a built-in view, each file once.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use datafusion::common::Result;
+use parking_lot::Mutex;
+use watershed_lake::FileToRead;
+
+use super::{Gather, Run};
+use crate::runtime::check_cancelled;
+use crate::scan::lake::portable::FilePart;
+use crate::states::ahead::{Ahead, Preparation, RECENT_US};
+use crate::states::times::Times;
+use crate::states::units::{Rows, Unit};
+
+fn last_us(part: &FilePart) -> i64 {
+    part.file.statistics.times_us().map_or(0, |(_, last)| last)
+}
+
+fn whole(part: &FilePart) -> Unit {
+    Unit::of_part(part.clone(), Times::default(), Rows::Slices)
+}
+
+impl Gather {
+    /// The work ahead for the settled files that fall to this node, the newest first.
+    #[must_use]
+    pub fn preparing(mut self, round: &Preparation, is_own: &dyn Fn(&FileToRead) -> bool) -> Self {
+        self.parts
+            .retain(|part| part.file.is_settled() && is_own(&part.file));
+        self.parts
+            .sort_by_key(|part| std::cmp::Reverse(last_us(part)));
+        self.ahead = Some(round.start_round(self.recipe.key.0 ^ self.pinned.table_id()));
+        self.recent_us = Some(round.recent_us());
+        self
+    }
+
+    /// Whether the nodes do that work. An empty state records it, so that it is known after a restart.
+    #[must_use]
+    pub fn is_prepared(&self) -> bool {
+        self.pinned
+            .states()
+            .has(&self.recipe.tenant, self.recipe.key.0)
+    }
+}
+
+impl Run {
+    pub(super) async fn prepare(
+        self: &Arc<Self>,
+        ahead: &Mutex<Ahead>,
+        recent_us: i64,
+    ) -> Result<()> {
+        let Gather {
+            recipe,
+            pinned,
+            parts,
+            ..
+        } = &*self.gather;
+        pinned
+            .states()
+            .insert(&recipe.tenant, recipe.key.0, Bytes::new(), &[], false)
+            .await;
+        // A file is met once more when it is no longer recent.
+        let name = |part: &FilePart| whole(part).hash ^ u128::from(last_us(part) >= recent_us);
+        let (mut open, mut result) = (Vec::from_iter(parts), Ok(()));
+        open.retain(|part| ahead.lock().needs(name(part)));
+        for part in open {
+            check_cancelled()?;
+            // Neither a state that is too large nor a damaged file holds up the other files.
+            ahead.lock().is_futile = false;
+            match self.prepare_file(part, recent_us).await {
+                Ok(()) => ahead.lock().finished.extend([name(part)]),
+                Err(error) => result = Err(error),
+            }
+        }
+        result
+    }
+
+    async fn prepare_file(self: &Arc<Self>, part: &FilePart, recent_us: i64) -> Result<()> {
+        let (states, tenant) = (self.gather.pinned.states(), &self.gather.recipe.tenant);
+        let has = |unit: &Unit| states.has(tenant, self.key(unit));
+        let file = Arc::new(whole(part));
+        if has(&file) && last_us(part) < recent_us - RECENT_US {
+            return Ok(());
+        }
+        let needs_slices = || last_us(part) >= recent_us || !has(&file);
+        let slices = self.slices(part, file.times).await?.unwrap_or_default();
+        for slice in &slices {
+            if needs_slices() && !has(slice) {
+                Arc::clone(self)
+                    .state(Arc::clone(slice), true, false)
+                    .await?;
+            }
+        }
+        if !has(&file) {
+            Arc::clone(self)
+                .state(Arc::clone(&file), false, false)
+                .await?;
+        }
+        for slice in &slices {
+            states
+                .release(tenant, self.key(slice), needs_slices())
+                .await;
+        }
+        states.release(tenant, self.key(&file), true).await;
+        Ok(())
+    }
+}
