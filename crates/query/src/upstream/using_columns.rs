@@ -2,13 +2,15 @@
 //!
 //! DataFusion takes the left table for its name, and for `*` the table that is first in the
 //! alphabet. Both are NULL in the rows that only the other table has. In `WHERE` and in a subquery,
-//! it does not find the column of any `USING` by its name alone.
+//! it does not find the column of any `USING` by its name alone. The alphabet also decides the
+//! column's place in `*`, which should be that in the left table.
 
 use std::collections::BTreeMap;
 
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, Expr, Ident, JoinConstraint, JoinOperator, PipeOperator, ReplaceSelectElement,
-    ReplaceSelectItem, Select, SelectItem, TableFactor, TableWithJoins,
+    BinaryOperator, ExcludeSelectItem, Expr, Ident, JoinConstraint, JoinOperator, PipeOperator,
+    ReplaceSelectElement, ReplaceSelectItem, Select, SelectItem, SelectItemQualifiedWildcardKind,
+    TableFactor, TableWithJoins, WildcardAdditionalOptions,
 };
 
 use super::outer_names::Nesting;
@@ -38,6 +40,9 @@ struct Joined {
     tables: Vec<Table>,
     keys: BTreeMap<String, Key>,
     refuses_wildcard: bool,
+    /// For each of the tables, its columns that `*` takes from an earlier one, if the statement tells them.
+    repeated: Vec<Option<Vec<String>>>,
+    is_wildcard_out_of_order: bool,
 }
 
 #[derive(Default)]
@@ -120,6 +125,9 @@ impl Resolver {
         for tables in &mut select.from {
             all.add(self.joined(tables)?);
         }
+        let is_plain = |item: &_| matches!(item, SelectItem::Wildcard(options) if options.to_string().is_empty());
+        let reordered = (select.projection.iter())
+            .position(|item| all.is_wildcard_out_of_order && is_plain(item));
         for item in &mut select.projection {
             match item {
                 SelectItem::Wildcard(_) if all.refuses_wildcard => return Err(refusal()),
@@ -147,6 +155,15 @@ impl Resolver {
                 _ => {}
             }
         }
+        if let Some(at) = reordered
+            && let SelectItem::Wildcard(options) = &select.projection[at]
+        {
+            self.added_bytes += all.tables.len() * options.to_string().len();
+            within(self.added_bytes, ADDED_BYTES_MAX, "bytes of USING columns")?;
+            if let Some(items) = all.wildcards(options) {
+                select.projection.splice(at..=at, items);
+            }
+        }
         all.keys
             .retain(|_, key| key.is_wrong_by_name || !key.tables.contains(&None));
         Ok(all.keys)
@@ -169,12 +186,20 @@ impl Resolver {
         right: &mut Joined,
         operator: &mut JoinOperator,
     ) -> Result<(), QueryError> {
+        let repeated = repeated(operator);
+        if repeated.as_ref().is_none_or(|names| !names.is_empty()) {
+            right
+                .repeated
+                .fill(repeated.filter(|_| right.tables.len() == 1));
+        }
         let Some((keeps_left, keeps_right, constraint)) = by_names(operator) else {
             return Ok(());
         };
         let name_of = |table: &Table| table.as_ref().map(folded);
         let (lefts, rights) = (left.tables.iter(), right.tables.iter());
-        let shows_right = keeps_left && lefts.map(name_of).max() >= rights.map(name_of).min();
+        let is_right_first = lefts.map(name_of).max() >= rights.map(name_of).min();
+        let shows_right = keeps_left && is_right_first;
+        right.is_wildcard_out_of_order |= is_right_first;
         let JoinConstraint::Using(names) = constraint else {
             right.refuses_wildcard |= shows_right;
             let mut earlier = left.keys.values().chain(right.keys.values());
@@ -230,6 +255,7 @@ impl Resolver {
         let alias = alias.as_ref().map(|alias| &alias.name);
         Ok(Joined {
             tables: vec![alias.or_else(|| name?.as_ident()).cloned()],
+            repeated: vec![Some(Vec::new())],
             ..Joined::default()
         })
     }
@@ -268,6 +294,32 @@ impl Joined {
         self.tables.extend(other.tables);
         self.keys.extend(other.keys);
         self.refuses_wildcard |= other.refuses_wildcard;
+        self.repeated.extend(other.repeated);
+        self.is_wildcard_out_of_order |= other.is_wildcard_out_of_order;
+    }
+
+    /// `a.*, b.* EXCLUDE (x)` in place of `*`.
+    fn wildcards(&self, options: &WildcardAdditionalOptions) -> Option<Vec<SelectItem>> {
+        let each = self
+            .tables
+            .iter()
+            .zip(&self.repeated)
+            .map(|(table, repeated)| {
+                let names = Vec::from_iter(
+                    repeated
+                        .as_ref()?
+                        .iter()
+                        .map(|name| vec![quoted(name)].into()),
+                );
+                let options = WildcardAdditionalOptions {
+                    opt_exclude: (!names.is_empty()).then_some(ExcludeSelectItem::Multiple(names)),
+                    ..options.clone()
+                };
+                let table =
+                    SelectItemQualifiedWildcardKind::ObjectName(vec![table.clone()?].into());
+                Some(SelectItem::QualifiedWildcard(table, options))
+            });
+        each.collect()
     }
 
     fn key(&self, name: &str) -> Key {
@@ -293,11 +345,33 @@ fn by_names(join: &mut JoinOperator) -> Option<(bool, bool, &mut JoinConstraint)
     matches!(found.2, JoinConstraint::Using(_) | JoinConstraint::Natural).then_some(found)
 }
 
+/// The columns of the right side that a join leaves out, if the statement tells them.
+fn repeated(join: &JoinOperator) -> Option<Vec<String>> {
+    use JoinOperator::{CrossJoin, FullOuter, Inner, Join, Left, LeftOuter, Right, RightOuter};
+    let (Join(on) | Inner(on) | Left(on) | LeftOuter(on) | Right(on) | RightOuter(on)
+    | FullOuter(on) | CrossJoin(on)) = join
+    else {
+        return None;
+    };
+    match on {
+        JoinConstraint::Using(names) => names
+            .iter()
+            .map(|name| name.0.last()?.as_ident().map(folded))
+            .collect(),
+        JoinConstraint::Natural => None,
+        JoinConstraint::On(_) | JoinConstraint::None => Some(Vec::new()),
+    }
+}
+
 fn returns(select: &Select, name: &str) -> bool {
     select.projection.iter().any(|item| match item {
         SelectItem::ExprWithAlias { alias, .. } => folded(alias) == name,
         SelectItem::UnnamedExpr(Expr::CompoundIdentifier(parts)) => {
             parts.last().is_some_and(|last| folded(last) == name)
+        }
+        SelectItem::QualifiedWildcard(_, options) => {
+            let mut replaced = options.opt_replace.iter().flat_map(|all| &all.items);
+            replaced.any(|one| folded(&one.column_name) == name)
         }
         other => matches!(other, SelectItem::Wildcard(_)),
     })
