@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use arrow::array::AsArray as _;
-use datafusion::common::Result;
 use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::common::{JoinType, Result};
 use datafusion::datasource::provider_as_source;
 use datafusion::logical_expr::expr_rewriter::unnormalize_cols;
 use datafusion::logical_expr::utils::conjunction;
@@ -46,7 +46,7 @@ pub(crate) async fn apply(planner: &Planner, plan: LogicalPlan) -> Result<Logica
             .filter_map(|at| Some((cost(&open[at].from, &found)?, at)))
             .min();
         let Some((_, at)) = cheapest else { break };
-        let Link { from, to } = open[at].clone();
+        let Link { from, to, .. } = open[at].clone();
         let mut keys = known(&from, &found);
         let name = (
             from.path.clone(),
@@ -76,9 +76,49 @@ pub(crate) async fn apply(planner: &Planner, plan: LogicalPlan) -> Result<Logica
             open.remove(at);
         }
     }
-    found
-        .into_iter()
-        .try_fold(plan, |plan, (path, keys)| restricted(plan, &path, &keys))
+    let mut joins = BTreeSet::new();
+    for Link {
+        from,
+        to,
+        semi_join,
+    } in links::of(&plan)
+    {
+        if let Some(join) = semi_join
+            && is_narrowed(&from, &found)
+            && !is_narrowed(&to, &found)
+            && is_large(&to).await
+            && runtime::applies(Optimization::KeysFirst)
+        {
+            joins.insert(join);
+        }
+    }
+    let plan = (found.iter()).try_fold(plan, |plan, (path, keys)| {
+        changed(plan, path, &|scan| restricted(scan, keys))
+    })?;
+    // Swapping changes the paths below a join, so those come first.
+    joins
+        .iter()
+        .try_rfold(plan, |plan, path| changed(plan, path, &holding_keys))
+}
+
+/// Whether a scan has other conditions than a range and a type.
+fn is_narrowed(end: &End, found: &Found) -> bool {
+    let wide = [Column::Timestamp, Column::EventType].map(Column::name);
+    let mut all = filters(end, found);
+    all.retain(|filter| *filter != ident(&end.column).is_not_null());
+    (all.iter().flat_map(Expr::column_refs)).any(|column| !wide.contains(&column.name()))
+}
+
+/// The same `IN`, with its keys in memory. They are too many to look up, but fewer than the rows.
+fn holding_keys(mut plan: LogicalPlan) -> Result<LogicalPlan> {
+    if let LogicalPlan::Join(join) = &mut plan {
+        join.join_type = JoinType::RightSemi;
+        std::mem::swap(&mut join.left, &mut join.right);
+        join.on
+            .iter_mut()
+            .for_each(|(left, right)| std::mem::swap(left, right));
+    }
+    Ok(plan)
 }
 
 fn condition((column, keys): &(String, Vec<String>)) -> Expr {
@@ -173,30 +213,34 @@ async fn probe(planner: &Planner, end: &End, found: &Found) -> Result<Option<Vec
     Ok(Some(keys.into_iter().collect()))
 }
 
-fn restricted(
-    plan: LogicalPlan,
-    path: &[usize],
-    keys: &(String, Vec<String>),
-) -> Result<LogicalPlan> {
-    match (plan, path) {
-        (plan, []) if keys.1.is_empty() => Ok(LogicalPlan::EmptyRelation(EmptyRelation {
+fn restricted(mut plan: LogicalPlan, keys: &(String, Vec<String>)) -> Result<LogicalPlan> {
+    if keys.1.is_empty() {
+        return Ok(LogicalPlan::EmptyRelation(EmptyRelation {
             produce_one_row: false,
             schema: Arc::clone(plan.schema()),
-        })),
-        (LogicalPlan::TableScan(mut scan), _) => {
-            scan.filters.push(condition(keys));
-            LogicalPlanBuilder::from(LogicalPlan::TableScan(scan))
-                .filter(condition(keys))?
-                .build()
-        }
-        (plan, _) => {
-            let mut positions = 0..;
-            let changed =
-                plan.map_children(|input| match positions.next() == path.first().copied() {
-                    true => restricted(input, &path[1..], keys).map(Transformed::yes),
-                    false => Ok(Transformed::no(input)),
-                });
-            Ok(changed?.data)
-        }
+        }));
     }
+    if let LogicalPlan::TableScan(scan) = &mut plan {
+        scan.filters.push(condition(keys));
+    }
+    LogicalPlanBuilder::from(plan)
+        .filter(condition(keys))?
+        .build()
+}
+
+/// Replaces the node at a path.
+fn changed(
+    plan: LogicalPlan,
+    path: &[usize],
+    change: &dyn Fn(LogicalPlan) -> Result<LogicalPlan>,
+) -> Result<LogicalPlan> {
+    let Some((first, rest)) = path.split_first() else {
+        return change(plan);
+    };
+    let mut positions = 0..;
+    let plan = plan.map_children(|input| match positions.next() == Some(*first) {
+        true => changed(input, rest, change).map(Transformed::yes),
+        false => Ok(Transformed::no(input)),
+    });
+    Ok(plan?.data)
 }

@@ -28,6 +28,8 @@ pub(super) struct End {
 pub(super) struct Link {
     pub(super) from: End,
     pub(super) to: End,
+    /// The join, if it is `to IN (from)`, which holds the rows of `to` in memory.
+    pub(super) semi_join: Option<Path>,
 }
 
 pub(super) fn of(plan: &LogicalPlan) -> Vec<Link> {
@@ -53,7 +55,13 @@ pub(super) fn of(plan: &LogicalPlan) -> Vec<Link> {
             let link = |side: &usize| {
                 let (from, to) = (end(1 - side)?, end(*side)?);
                 let has_index = FileFilter::IDS.iter().any(|one| one.name() == to.column);
-                has_index.then_some(Link { from, to })
+                let semi_join =
+                    (join.join_type == JoinType::LeftSemi && *side == 0).then(|| path.clone());
+                has_index.then_some(Link {
+                    from,
+                    to,
+                    semi_join,
+                })
             };
             let space = LINKS_MAX - links.len();
             links.extend(sides.iter().filter_map(link).take(space));

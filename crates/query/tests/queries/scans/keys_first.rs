@@ -94,6 +94,21 @@ async fn lookup_opens_no_file_without_its_keys() {
     assert_eq!(run(&world.engine(&[]), LOOKUPS[0]).await.unwrap(), [""; 0]);
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn join_with_many_keys_changes_sides_unless_its_rows_are_selected_too() {
+    let world = World::new(20).await;
+    for (more, swaps) in [("true", 1), ("event_name = 'b'", 0)] {
+        let sql = format!(
+            "SELECT id FROM events a WHERE {more} AND EXISTS (SELECT 1 FROM events b
+               WHERE a.trace_id = b.trace_id AND a.id < b.id AND b.event_name = 'a') ORDER BY 1"
+        );
+        let (engine, plain) = (world.engine(&[]), world.engine(&[KeysFirst]));
+        let rows = run(&engine, &sql).await.unwrap();
+        assert!(rows.len() > 100 && rows == run(&plain, &sql).await.unwrap());
+        assert_eq!(engine.queries_using(KeysFirst), swaps);
+    }
+}
+
 /// Each has the columns `k` and `id`.
 const SIDES: [&str; 12] = [
     "SELECT trace_id AS k, id FROM events",
