@@ -92,6 +92,11 @@ fn policy_previews() {
 }
 
 #[test]
+fn words_upgrade() {
+    run_upgrade("words-upgrade");
+}
+
+#[test]
 fn policy_upgrade() {
     run_upgrade("policy-upgrade");
 }

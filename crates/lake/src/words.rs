@@ -12,13 +12,24 @@ pub(crate) mod tokens;
 
 use watershed_schema::Column;
 
-/// The columns whose words are indexed.
-pub(crate) const COLUMNS: [Column; 4] = [
+/// The columns whose words are indexed. Files of earlier releases have only the [`LONG`] ones.
+pub(crate) const COLUMNS: [Column; 11] = [
     Column::LogMessage,
     Column::ErrorMessage,
     Column::Attributes,
     Column::Properties,
+    Column::Traits,
+    Column::EventName,
+    Column::ServiceName,
+    Column::ErrorType,
+    Column::HttpPath,
+    Column::ActorId,
+    Column::ActorName,
 ];
+/// Those with many words in a row, and therefore with large segments.
+pub(crate) const LONG: &[Column] = COLUMNS.split_at(4).0;
+/// The columns whose whole values are indexed.
+pub(crate) const KEYS: [Column; 2] = [Column::ActorId, Column::AnonymousId];
 
 /// A set of the blocks of one row group, with a bit for each.
 pub(crate) type Blocks = u128;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use crate::words::condition::{Word, WordCondition};
+use crate::words::condition::{Spelling, Word, WordCondition};
 use crate::words::directory::{Directory, Group, Stored, verified};
 use crate::words::{Blocks, members};
 use crate::{FileToRead, FoundRows, LakeError, Pinned, schema};
@@ -24,13 +24,22 @@ impl Pinned {
         let Some(directory) = Directory::of(&footer) else {
             return Ok(None);
         };
-        let is_known = |word: &Word| !word.is_unicode || directory.unicode == char::UNICODE_VERSION;
+        let mut words = condition.words();
+        words.retain(|word| match word.spelling {
+            Spelling::Ascii => true,
+            Spelling::Unicode => directory.unicode == char::UNICODE_VERSION,
+            Spelling::Folded => directory.is_folded,
+        });
+        let by_column = || words.chunk_by(|a, b| a.column == b.column);
         let mut ranges = Vec::new();
-        for word in condition.words().into_iter().filter(is_known) {
+        for words in by_column() {
             let groups = directory.groups.iter().enumerate();
             let groups = groups.filter(|(at, _)| wanted(*at));
-            let all = groups.flat_map(|(_, of)| segments(of, word));
-            ranges.extend(all.filter_map(|segment| segment.bucket(word.hash)));
+            for segment in groups.flat_map(|(_, of)| segments(of, words[0])) {
+                ranges.extend(
+                    by_bucket(segment, words).filter_map(|some| segment.bucket(some[0].hash)),
+                );
+            }
         }
         ranges.retain(|range| range.end <= file.size);
         ranges.sort_unstable_by_key(|range| range.start);
@@ -44,27 +53,49 @@ impl Pinned {
             .filter_map(|(range, bytes)| Some((range.start, verified(range.start, bytes)?)))
             .collect();
         let stored = footer.file_metadata().schema_descr().columns();
-        let blocks_of = |group: &Group, word: Word| {
-            if stored.iter().all(|leaf| leaf.name() != word.column.name()) {
-                return Some(0);
-            }
-            segments(group, word).next().filter(|_| is_known(&word))?;
-            segments(group, word).try_fold(0, |blocks, segment| {
-                let bucket = buckets.get(&segment.bucket(word.hash)?.start)?;
-                Some(blocks | segment.coding.find(bucket, word.hash)?)
-            })
-        };
         let groups = directory.groups.iter().enumerate().map(|(at, group)| {
-            let blocks =
-                condition.blocks(&mut |word| blocks_of(group, word).unwrap_or(Blocks::MAX));
-            rows_of(
-                if wanted(at) { blocks } else { 0 },
-                directory.block_rows,
-                group.rows,
-            )
+            if !wanted(at) {
+                return Vec::new();
+            }
+            let found = Vec::from_iter(by_column().flat_map(|words| {
+                if stored
+                    .iter()
+                    .all(|leaf| leaf.name() != words[0].column.name())
+                {
+                    return vec![0; words.len()];
+                }
+                blocks_of(group, words, &buckets).unwrap_or_else(|| vec![Blocks::MAX; words.len()])
+            }));
+            let mut of = |word| {
+                words
+                    .binary_search(&word)
+                    .map_or(Blocks::MAX, |at| found[at])
+            };
+            rows_of(condition.blocks(&mut of), directory.block_rows, group.rows)
         });
         Ok(Some(groups.collect()))
     }
+}
+
+/// The blocks of each of these sorted words of one column; `None` if its index is absent or damaged.
+fn blocks_of(group: &Group, words: &[Word], buckets: &BTreeMap<u64, &[u8]>) -> Option<Vec<Blocks>> {
+    segments(group, words[0]).next()?;
+    let mut all = vec![0; words.len()];
+    for segment in segments(group, words[0]) {
+        let mut sets = all.iter_mut();
+        for some in by_bucket(segment, words) {
+            let hashes = Vec::from_iter(some.iter().map(|word| word.hash));
+            let bucket = buckets.get(&segment.bucket(hashes[0])?.start)?;
+            for blocks in segment.coding.find(bucket, &hashes)? {
+                *sets.next()? |= blocks;
+            }
+        }
+    }
+    Some(all)
+}
+
+fn by_bucket<'a>(segment: &Stored, words: &'a [Word]) -> impl Iterator<Item = &'a [Word]> {
+    words.chunk_by(|a, b| segment.coding.bucket(a.hash) == segment.coding.bucket(b.hash))
 }
 
 fn segments(group: &Group, word: Word) -> impl Iterator<Item = &Stored> {

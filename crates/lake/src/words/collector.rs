@@ -5,7 +5,7 @@ use arrow::datatypes::{DataType, FieldRef};
 use watershed_schema::Column;
 
 use super::segment::{BLOCK_MASK, Segment};
-use super::{COLUMNS, tokens};
+use super::{COLUMNS, KEYS, tokens};
 use crate::schema;
 
 /// A segment ends after so many pairs of a word and a block, which take 8 MiB.
@@ -23,6 +23,8 @@ pub(crate) struct Indexing {
 
 pub(crate) struct Collector {
     is_id: bool,
+    is_key: bool,
+    has_words: bool,
     block_rows: usize,
     rows: usize,
     pairs: Pairs,
@@ -40,12 +42,15 @@ impl Indexing {
     pub(crate) fn collector(self, (id, field): &(i32, FieldRef)) -> Option<Collector> {
         let column = schema::column(*id).filter(|_| field.data_type() == &DataType::Utf8View)?;
         let is_id = column == Column::Id && self.has_ids;
-        (is_id || COLUMNS.contains(&column)).then(|| {
+        let (is_key, has_words) = (KEYS.contains(&column), COLUMNS.contains(&column));
+        (is_id || is_key || has_words).then(|| {
             let mut recent = vec![0; 1 << RECENT_BITS];
             // No place may start with a pair that belongs there.
             recent[0] = u64::MAX;
             Collector {
                 is_id,
+                is_key,
+                has_words,
                 block_rows: self.block_rows,
                 rows: 0,
                 pairs: Pairs {
@@ -73,7 +78,11 @@ impl Collector {
             let mut found = |hash: u64| self.pairs.add(hash & !BLOCK_MASK | block);
             if self.is_id {
                 found(tokens::of_id(text));
-            } else {
+            }
+            if self.is_key {
+                tokens::of_key(text).into_iter().for_each(&mut found);
+            }
+            if self.has_words {
                 tokens::of_row(text, before.unwrap_or_default(), &mut found);
             }
         }
@@ -132,7 +141,7 @@ mod tests {
         let segments = collector.finish();
         let find = |hash: u64| {
             let of = |Segment { coding, buckets }: &Segment| {
-                coding.find(&buckets[coding.bucket(hash)], hash).unwrap()
+                coding.find(&buckets[coding.bucket(hash)], &[hash]).unwrap()[0]
             };
             segments.iter().map(of).fold(0, |all, blocks| all | blocks)
         };

@@ -29,6 +29,9 @@ struct Envelope<'a> {
 pub(crate) struct Directory {
     /// The version that decided what letters are.
     pub(crate) unicode: (u8, u8, u8),
+    /// Whether a word with a long s is also there with an `s`.
+    #[serde(default)]
+    pub(crate) is_folded: bool,
     pub(crate) block_rows: usize,
     pub(crate) groups: Vec<Group>,
 }
@@ -53,6 +56,7 @@ impl Directory {
     pub(crate) fn new(block_rows: usize) -> Self {
         Self {
             unicode: char::UNICODE_VERSION,
+            is_folded: true,
             block_rows,
             groups: Vec::new(),
         }

@@ -15,6 +15,9 @@ pub(super) const BLOCK_MASK: u64 = Blocks::BITS as u64 - 1;
 const GAP_BITS: u32 = 7;
 /// A bucket has about 2048 words.
 const BUCKET_BITS: u32 = GAP_BITS + 11;
+/// The least scale, at a bit each. A column with few words has the same in all blocks and files, so a
+/// word that met one of their keys would skip nothing.
+const WORDS_MIN: usize = 512;
 
 /// The parameters of a segment's codes.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -36,7 +39,10 @@ impl Segment {
         let block = |pair: Option<&u64>| pair.map_or(0, |pair| (pair & BLOCK_MASK) as u8);
         let (first_block, last_block) = (block(pairs.first()), block(pairs.last()));
         pairs.sort_unstable();
-        let words = pairs.chunk_by(|a, b| a ^ b <= BLOCK_MASK).count().max(1);
+        let words = pairs
+            .chunk_by(|a, b| a ^ b <= BLOCK_MASK)
+            .count()
+            .max(WORDS_MIN);
         let coding = Coding {
             words: u32::try_from(words).expect("invariant: segments are short"),
             first_block,
@@ -58,19 +64,19 @@ impl Segment {
 
 impl Coding {
     /// The number of the bucket that a hash belongs in.
-    pub(super) fn bucket(self, hash: u64) -> usize {
+    pub(crate) fn bucket(self, hash: u64) -> usize {
         usize::try_from(self.key(hash) >> BUCKET_BITS).unwrap_or(usize::MAX)
     }
 
-    /// The blocks of a hash according to its bucket; `None` if that is malformed.
-    pub(crate) fn find(self, bucket: &[u8], hash: u64) -> Option<Blocks> {
-        let (mut bits, wanted) = (BitReader::new(bucket), self.key_in_bucket(hash));
-        let mut key = 0;
+    /// The blocks of each of these sorted hashes according to their bucket; `None` if that is malformed.
+    pub(crate) fn find(self, bucket: &[u8], hashes: &[u64]) -> Option<Vec<Blocks>> {
+        let mut wanted = hashes
+            .iter()
+            .map(|hash| self.key_in_bucket(*hash))
+            .peekable();
+        let (mut bits, mut key, mut found) = (BitReader::new(bucket), 0, Vec::new());
         for _ in 1..bits.gamma()? {
             key += bits.rice(GAP_BITS)?;
-            if key > wanted {
-                break;
-            }
             let (count, mut next) = (bits.gamma()?, u64::from(self.first_block));
             let (low_bits, mut blocks) = (self.low_bits(count), 0);
             for _ in 0..count {
@@ -78,11 +84,15 @@ impl Coding {
                 blocks |= Blocks::checked_shl(1, next.try_into().ok()?)?;
                 next += 1;
             }
-            if key == wanted {
-                return Some(blocks);
+            while let Some(reached) = wanted.next_if(|wanted| *wanted <= key) {
+                found.push(if reached == key { blocks } else { 0 });
+            }
+            if wanted.peek().is_none() {
+                break;
             }
         }
-        Some(0)
+        found.resize(hashes.len(), 0);
+        Some(found)
     }
 
     /// The number of keys plus one; then for each its distance from the last, the number of its

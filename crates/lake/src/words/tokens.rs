@@ -56,6 +56,13 @@ pub(super) fn of_id(id: &str) -> u64 {
     hash(word.as_bytes(), word.len())
 }
 
+/// The two words of a whole value. With one, a lookup of hundreds of values would meet false
+/// matches in every segment.
+pub(super) fn of_key(value: &str) -> [u64; 2] {
+    let whole = hash(value.as_bytes(), value.len());
+    [mix(whole), mix(whole.rotate_left(29))]
+}
+
 /// Reports the hash of each word that a row with this text is indexed with. It may repeat some, and
 /// leave out those that `last` has too.
 pub(super) fn of_row(text: &str, last: &str, found: &mut impl FnMut(u64)) {
@@ -92,6 +99,11 @@ fn in_both_cases(text: &str, last: &str, found: &mut impl FnMut(u64)) {
     if !lower.eq_ignore_ascii_case(text) {
         ascii_runs(lower.as_bytes(), |rest, length| found(hash(rest, length)));
         other_words(&lower).for_each(|word| found(hash(word.as_bytes(), word.len())));
+    }
+    // For `ILIKE`, the long s is an `s`.
+    if lower.contains('ſ') {
+        let folded = lower.replace('ſ', "s");
+        ascii_runs(folded.as_bytes(), |rest, length| found(hash(rest, length)));
     }
 }
 
@@ -220,6 +232,7 @@ mod tests {
             ]
         );
         assert_eq!(hash(b"TIME_OUT and more", 8), of("time_out"));
+        assert_eq!(of_key("a"), [0xac68_c499_8632_4f34, 0xaad1_45c0_a142_a040]);
     }
 
     #[test]

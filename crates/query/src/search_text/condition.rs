@@ -1,12 +1,13 @@
 //! Writes the tree of a search as a SQL condition. A client's text becomes only literals.
 
 use watershed_documents::duration::{self, Place};
+use watershed_lake::is_in_word;
 use watershed_schema::conventions::LEVELS;
 use watershed_schema::sql::literal;
 use watershed_schema::{Column, Kind};
 
 use super::Mistake;
-use super::field::{Field, TEMPLATE_FIELD, is_known, is_message};
+use super::field::{Field, TEMPLATE_FIELD, is_known, is_message, is_word};
 use super::parse::{Node, Term, Text};
 
 /// The columns that a term without a field searches.
@@ -49,6 +50,9 @@ pub(super) fn of(node: &Node<'_>) -> Result<String, Mistake> {
         Node::Any(nodes) => templates(nodes).map_or_else(|| joined(nodes, " OR "), Ok),
         Node::Not(node) => Ok(format!("({}) IS NOT TRUE", of(node)?)),
         Node::Bracket(node) => of(node),
+        Node::Term(term) if term.field.is_some_and(|name| is_word(&name.read())) => {
+            whole_words(term)
+        }
         Node::Term(term) => {
             let field = term.field.map(Field::of).transpose()?;
             check_foreign_syntax(term)?;
@@ -159,6 +163,31 @@ fn free_text(value: Text<'_>) -> String {
         any.push(format!("trace_id = {}", literal(&value.raw.to_lowercase())));
     }
     any.join(" OR ")
+}
+
+/// The words between the first and the last are whole in any case.
+fn whole_words(term: &Term<'_>) -> Result<String, Mistake> {
+    check_foreign_syntax(term)?;
+    let text = term.value.read().to_lowercase();
+    let mut words = text
+        .split(|one| !is_in_word(one))
+        .filter(|word| !word.is_empty());
+    let ends = [words.next(), words.next_back()];
+    if ends[0].is_none()
+        || !term.comparison.is_empty()
+        || !term.value.is_quoted && text.contains('*')
+    {
+        return Mistake::at(
+            term.value.at,
+            "word: takes a word or a phrase, without a wildcard or a comparison",
+        );
+    }
+    let mut all = vec![free_text(term.value)];
+    for word in ends.into_iter().flatten().map(literal) {
+        let any = TEXTS.map(|column| format!("has_word(lower({}), {word})", column.name()));
+        all.push(any.join(" OR "));
+    }
+    Ok(format!("({})", all.join(") AND (")))
 }
 
 fn of_field(field: &Field, term: &Term<'_>) -> Result<String, Mistake> {

@@ -72,6 +72,11 @@ pub(super) fn is_message(name: &str) -> bool {
     name.eq_ignore_ascii_case(MESSAGE)
 }
 
+/// Whether a term of this field is free text that begins and ends with whole words.
+pub(super) fn is_word(name: &str) -> bool {
+    name.eq_ignore_ascii_case("word")
+}
+
 /// The same for all names of one field.
 pub(super) fn canonical(name: &str) -> String {
     let of = |field: Field| match field.path {

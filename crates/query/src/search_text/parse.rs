@@ -154,7 +154,8 @@ impl<'a> Parser<'a> {
                 _ => None,
             };
             let name = name.map(|name| name.read());
-            let name = name.filter(|name| !super::field::is_message(name));
+            let name =
+                name.filter(|name| !super::field::is_message(name) && !super::field::is_word(name));
             let name = name.map(|name| super::field::canonical(&name));
             match (groups.iter_mut()).find(|(known, _)| known.is_some() && *known == name) {
                 Some((_, values)) => values.push(node),

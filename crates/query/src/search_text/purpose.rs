@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use watershed_schema::Column;
 
-use super::field::{canonical, is_message};
+use super::field::{canonical, is_message, is_word};
 use super::parse::{Node, Term};
 use crate::QueryError;
 
@@ -65,7 +65,7 @@ fn texts(node: &Node<'_>, is_negated: bool) -> Vec<String> {
         Node::Term(term) => {
             let is_text = term.field.map(|name| name.read()).is_none_or(|name| {
                 let messages = [Column::LogMessage, Column::ErrorMessage].map(Column::name);
-                is_message(&name) || messages.contains(&canonical(&name).as_str())
+                is_message(&name) || is_word(&name) || messages.contains(&canonical(&name).as_str())
             });
             let text = term.value.read();
             let parts = text.split(|character| character == '*' && !term.value.is_quoted);

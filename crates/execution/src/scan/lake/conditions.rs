@@ -25,7 +25,7 @@ use super::words;
 use crate::messages::InScan;
 
 /// A longer pattern may be too large for a regular expression.
-const PATTERN_BYTES_MAX: usize = 256;
+pub(super) const PATTERN_BYTES_MAX: usize = 256;
 
 type Expr = Arc<dyn PhysicalExpr>;
 

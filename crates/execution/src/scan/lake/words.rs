@@ -8,20 +8,22 @@ use std::sync::Arc;
 use datafusion::common::{DataFusionError, Result, ScalarValue};
 use datafusion::logical_expr::Operator;
 use datafusion::physical_expr::expressions::{
-    BinaryExpr, Column as ColumnExpr, InListExpr, Literal,
+    BinaryExpr, Column as ColumnExpr, InListExpr, LikeExpr, Literal,
 };
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr, split_conjunction};
 use watershed_lake::{FileToRead, FoundRows, Pinned, WordCondition};
 use watershed_schema::Column;
 
-use super::conditions::is_comparison;
+use super::conditions::{PATTERN_BYTES_MAX, is_comparison};
 use crate::functions::{has_word, json_syntax};
 use crate::{Optimization, runtime};
 
-/// Each word costs a few kilobytes of every segment of an index.
-const PROBES_MAX: usize = 32;
+/// Further conditions of a scan are not looked up.
+const PARTS_MAX: usize = 32;
 /// Levels of `AND` and `OR` that are examined.
-const DEPTH_MAX: usize = 2 * PROBES_MAX;
+const DEPTH_MAX: usize = 64;
+/// Nearly every block has a given value of these, and their dictionaries compare it quickly.
+const COMMON: [Column; 3] = [Column::EventName, Column::ServiceName, Column::ErrorType];
 
 type Expr = Arc<dyn PhysicalExpr>;
 
@@ -36,13 +38,15 @@ impl Words {
         for part in split_conjunction(predicate)
             .into_iter()
             .filter_map(required)
+            .filter(WordCondition::is_useful)
+            .take(PARTS_MAX)
         {
             let more = WordCondition::all([all.clone(), part]);
-            if (all.probes() + 1..=PROBES_MAX).contains(&more.probes()) {
+            if more.is_useful() {
                 all = more;
             }
         }
-        (all.probes() > 0 && runtime::applies(Optimization::WordIndex)).then(|| Self(Arc::new(all)))
+        (all.is_useful() && runtime::applies(Optimization::WordIndex)).then(|| Self(Arc::new(all)))
     }
 
     /// The rows of some row groups that may match; `None` if its index cannot tell.
@@ -81,6 +85,14 @@ fn of_words(condition: &Expr, depth_max: usize) -> Option<WordCondition> {
         let column = column.filter(|column| WordCondition::COLUMNS.contains(column))?;
         return Some(WordCondition::has_words(column, constant(value)?));
     }
+    if let Some([text, pattern]) = arguments(condition, "contains_ignoring_case") {
+        return Some(WordCondition::is_like(indexed(text)?, constant(pattern)?));
+    }
+    if let Some(like) = condition.downcast_ref::<LikeExpr>() {
+        let pattern = constant(like.pattern()).filter(|text| text.len() <= PATTERN_BYTES_MAX)?;
+        let column = indexed(like.expr()).filter(|_| !like.negated())?;
+        return Some(WordCondition::is_like(column, pattern));
+    }
     if let Some(list) = condition.downcast_ref::<InListExpr>() {
         let values = list.list().iter().map(|value| equal(list.expr(), value));
         let values: Option<Vec<_>> = values.collect();
@@ -102,7 +114,11 @@ fn equal(text: &Expr, value: &Expr) -> Option<WordCondition> {
     if column(text) == Some(Column::Id) {
         return Some(WordCondition::has_id(value));
     }
-    Some(WordCondition::has_words(indexed(text)?, value))
+    if let Some(key) = column(text).and_then(|column| WordCondition::has_key(column, value)) {
+        return Some(key);
+    }
+    let column = indexed(text).filter(|column| !COMMON.contains(column))?;
+    Some(WordCondition::has_words(column, value))
 }
 
 /// The column whose index has all words of this text.

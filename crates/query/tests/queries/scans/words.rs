@@ -148,6 +148,39 @@ async fn word_index_keeps_the_results_of_random_conditions() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn word_index_keeps_the_results_of_random_patterns() {
+    const PARTS: [&str; 14] = [
+        "a", "S", "ſ", "k", "\u{212a}", "7", "_", "İ", "é", "%", "\\", " ", "-", "/",
+    ];
+    let mut rng = Rng::with_seed(watershed_test_support::seed(1));
+    let texts = Vec::from_iter(
+        (0..ROWS).map(|_| Vec::from_iter((0..12).filter_map(|_| rng.choice(PARTS)))),
+    );
+    let columns = [Column::LogMessage, Column::HttpPath, Column::ActorId];
+    let table = Table::new(500, |n, row| {
+        row.str(columns[n as usize % 3], &texts[n as usize].concat());
+    })
+    .await;
+    let (on, off) = (table.engine(&[]), table.engine(&[Optimization::WordIndex]));
+    for (n, parts) in texts.iter().enumerate().take(200) {
+        let part = parts[rng.usize(..3)..rng.usize(9..=12)].concat();
+        let folded = part.replace('ſ', "s").replace('\u{212a}', "K");
+        let (column, escaped) = (columns[n % 3].name(), folded.replace('\\', r"\\"));
+        let condition = match n % 4 {
+            0 => format!("{column} LIKE '%{part}%'"),
+            1 => format!("{column} ILIKE '%{escaped}%'"),
+            2 => format!("lower({column}) ILIKE '{escaped}%'"),
+            _ => format!("search('\"{escaped}\"')"),
+        };
+        let sql = format!("SELECT _seq FROM events WHERE {condition} ORDER BY 1");
+        let expected = run(&off, &sql).await.unwrap();
+        assert!(n % 2 == 0 || !expected.is_empty(), "{sql}");
+        assert_eq!(run(&on, &sql).await.unwrap(), expected, "{sql}");
+    }
+    assert!(on.queries_using(Optimization::WordIndex) > 15);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn word_index_leaves_few_rows_to_a_scan() {
     for theirs in [ROWS, 500] {
         let table = Table::numbered(theirs).await;
@@ -256,6 +289,8 @@ async fn word_of_another_tenant_changes_neither_result_nor_error() {
         "has_word(log_message, 'req#')",
         "CAST(actor_id AS INT) = 1 AND has_word(log_message, 'req#')",
         "CAST(actor_id AS INT) = 1 AND json_get(attributes, 'order') = 'o-#'",
+        "CAST(actor_id AS INT) = 1 AND search('\"st req# fa\"')",
+        "CAST(actor_id AS INT) = 1 AND search('word:req#')",
         "CAST(actor_id AS INT) = 1 OR has_word(log_message, 'req#')",
         "has_word(error_message, 'two words') AND has_word(log_message, 'req#')",
         "json_extract(attributes, '$.*') = 'o-#'",

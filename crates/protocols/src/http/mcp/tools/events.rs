@@ -61,6 +61,7 @@ impl Tool for Sql {
 #[derive(Deserialize, JsonSchema)]
 pub(super) struct Search {
     /// Words and field:value terms, such as: service:cart level:>=warn duration_ms:>1s "timed out". Empty matches all.
+    /// For an id, word:ID is much faster.
     #[serde(default)]
     query: String,
     #[serde(flatten)]
