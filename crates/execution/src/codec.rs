@@ -24,7 +24,7 @@ use crate::functions::window_funnel::attempt::Rules;
 use crate::functions::{CohortRetention, CohortRule, Internal, WindowFunnel};
 use crate::limits::bounded::Bounded;
 use crate::limits::bounded::window::OverWindow;
-use crate::persons::{HasPerson, Keys, LatestTraits, Links, PersonOf, latest_traits};
+use crate::persons::{HasPerson, Keys, LatestTraits, Links, PersonOf, PlanLinks, latest_traits};
 use crate::plans::Plan;
 use crate::upstream::aggregate_shortcuts::Plain;
 use crate::upstream::window_frames::OverFrame;
@@ -78,7 +78,7 @@ enum Window {
 pub struct Codec {
     pub registry: &'static TaskContext,
     /// Set by the first function that resolves persons.
-    pub links: Arc<OnceLock<Arc<Links>>>,
+    pub links: PlanLinks,
     pub inputs: Vec<Plan>,
 }
 
@@ -91,6 +91,12 @@ impl Codec {
         }
     }
 
+    fn share(&self, links: &PlanLinks) {
+        if let Some(links) = links.get() {
+            self.links.get_or_init(|| Arc::clone(links));
+        }
+    }
+
     fn describe(&self, function: &ScalarUDF) -> Scalar {
         let inner = function.inner();
         if let Some(Bounded(function)) = inner.downcast_ref() {
@@ -100,10 +106,10 @@ impl Codec {
         } else if let Some(call) = inner.downcast_ref() {
             Scalar::Postgres(Call::clone(call))
         } else if let Some(PersonOf(links)) = inner.downcast_ref() {
-            self.links.get_or_init(|| Arc::clone(links));
+            self.share(links);
             Scalar::PersonOf
         } else if let Some(HasPerson(PersonOf(links))) = inner.downcast_ref() {
-            self.links.get_or_init(|| Arc::clone(links));
+            self.share(links);
             Scalar::HasPerson
         } else if dates::replacement(function.name()).is_some_and(|ours| *ours == *function) {
             Scalar::Date
@@ -114,7 +120,12 @@ impl Codec {
 
     fn scalar(&self, name: &str, description: Scalar) -> Result<Arc<ScalarUDF>> {
         let unknown = || not_impl_datafusion_err!("the function {name}");
-        let person = || self.links.get().cloned().map(PersonOf).ok_or_else(unknown);
+        let person = || {
+            self.links
+                .get()
+                .map(|_| PersonOf(Arc::clone(&self.links)))
+                .ok_or_else(unknown)
+        };
         Ok(match description {
             Scalar::Registered => self.registry.udf(name)?,
             Scalar::Bounded(inner) => Arc::new(Bounded(self.scalar(name, *inner)?).into()),

@@ -9,11 +9,11 @@ mod presence;
 mod traits;
 
 use std::hash::{Hash, Hasher};
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 
 use arrow::array::{AsArray as _, StringBuilder};
 use arrow::datatypes::DataType;
-use datafusion::common::Result;
+use datafusion::common::{Result, internal_datafusion_err};
 use datafusion::logical_expr::{
     ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
@@ -25,17 +25,31 @@ pub use presence::PersonPresence;
 pub(crate) use traits::LatestTraits;
 pub use traits::{Keys, latest_traits};
 
+/// The links of one plan. They may be set after it is optimized, when it is known which it needs.
+pub type PlanLinks = Arc<OnceLock<Arc<Links>>>;
+
 /// The person of an `actor_id` and an `anonymous_id`.
-pub fn person_of(links: Arc<Links>) -> ScalarUDF {
+pub fn person_of(links: PlanLinks) -> ScalarUDF {
     PersonOf(links).into()
 }
 
 #[derive(Debug)]
-pub(crate) struct PersonOf(pub(crate) Arc<Links>);
+pub(crate) struct PersonOf(pub(crate) PlanLinks);
+
+impl PersonOf {
+    fn links(&self) -> Result<&Arc<Links>> {
+        self.0
+            .get()
+            .ok_or_else(|| internal_datafusion_err!("the links of persons were not read"))
+    }
+}
 
 impl PartialEq for PersonOf {
     fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
+        match (self.0.get(), other.0.get()) {
+            (Some(own), Some(theirs)) => Arc::ptr_eq(own, theirs),
+            _ => Arc::ptr_eq(&self.0, &other.0),
+        }
     }
 }
 
@@ -63,7 +77,9 @@ impl ScalarUDFImpl for PersonOf {
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let [users, devices] = [0, 1].map(|at| call.args[at].to_array(call.number_rows));
         let (users, devices) = (users?, devices?);
-        let persons = self.0.persons(users.as_string(), devices.as_string());
+        let persons = self
+            .links()?
+            .persons(users.as_string(), devices.as_string());
         let bytes = persons.iter().flatten().map(|person| person.len()).sum();
         crate::runtime::Scope::current().allow_result(self.name(), persons.len(), bytes)?;
         let mut texts = StringBuilder::with_capacity(persons.len(), bytes);

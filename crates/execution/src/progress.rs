@@ -69,6 +69,20 @@ impl Progress {
         }
     }
 
+    /// Plans the reading of so many events, for a reader that counts them itself.
+    #[must_use]
+    pub fn plan(&self, events: u64) -> Planned {
+        self.0
+            .lake_events
+            .planned
+            .fetch_add(events, Ordering::Relaxed);
+        Planned {
+            progress: self.clone(),
+            events,
+            read: AtomicU64::new(0),
+        }
+    }
+
     fn parts(&self) -> [&Part; 3] {
         [&self.0.hot_events, &self.0.lake_events, &self.0.lake_files]
     }
@@ -105,5 +119,28 @@ impl Progress {
             .read
             .fetch_add(u64::from(is_last), Ordering::Relaxed);
         self.0.lake_events.read.fetch_add(events, Ordering::Relaxed);
+    }
+}
+
+/// Events that may be read. Those that were not needed count as read when it is dropped.
+#[derive(Debug)]
+pub struct Planned {
+    progress: Progress,
+    events: u64,
+    read: AtomicU64,
+}
+
+impl Planned {
+    /// So many of them have been read in all.
+    pub fn reach(&self, events: u64) {
+        let before = self.read.fetch_max(events, Ordering::Relaxed);
+        self.progress
+            .add_reads([0, events.saturating_sub(before), 0]);
+    }
+}
+
+impl Drop for Planned {
+    fn drop(&mut self) {
+        self.reach(self.events);
     }
 }

@@ -3,6 +3,7 @@
 //! A column exists only for a request that names it, so `SELECT *` does not pay for it, and it is
 //! answered for rows of any age.
 
+mod deferred;
 pub(crate) mod missed;
 mod needs;
 mod person_id;
@@ -19,6 +20,7 @@ use crate::functions::JSON_GET;
 use crate::persons::{Keys, latest_traits};
 use crate::{Engine, QueryError};
 
+pub(crate) use deferred::DeferredLinks;
 pub use needs::Needs;
 use person_id::Resolver;
 
@@ -48,6 +50,7 @@ impl Engine {
         tenant: &TenantId,
         needs: &Needs,
         events: DataFrame,
+        deferred: Option<&DeferredLinks>,
     ) -> Result<DataFrame, QueryError> {
         if needs.is_empty() {
             return Ok(events);
@@ -55,7 +58,7 @@ impl Engine {
         let of = |error| QueryError::of(error, self.limits.memory_bytes);
         let mut events = events;
         if needs.reads_other_events() {
-            let resolver = Resolver::of(self, tenant, &events).await?;
+            let resolver = Resolver::of(self, tenant, &events, deferred).await?;
             let all = resolver.with_person_id(events);
             events = all.and_then(|all| with_persons(all, needs)).map_err(of)?;
             // `person` and `group` bring their ids with them.
@@ -83,8 +86,9 @@ impl Engine {
         &self,
         tenant: &TenantId,
         events: DataFrame,
+        deferred: Option<&DeferredLinks>,
     ) -> Result<DataFrame, QueryError> {
-        let resolver = Resolver::of(self, tenant, &events).await?;
+        let resolver = Resolver::of(self, tenant, &events, deferred).await?;
         persons(&resolver).map_err(|error| QueryError::of(error, self.limits.memory_bytes))
     }
 }

@@ -14,6 +14,7 @@
 
 mod candidates;
 mod conditions;
+mod longest;
 mod matches;
 mod overlap;
 mod shape;
@@ -27,8 +28,8 @@ use arrow::array::RecordBatch;
 use datafusion::common::runtime::SpawnedTask;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::SendableRecordBatchStream;
+use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::prelude::DataFrame;
 use futures::stream::{self, FuturesOrdered, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
@@ -54,15 +55,18 @@ const DEADLINE_MARGIN_MAX: Duration = Duration::from_secs(2);
 /// If `HAVING` rejects too many of this many candidates, the original plan runs over all data.
 const CANDIDATES_MAX: usize = 100_000;
 
-/// Runs a query: as a search if it has that shape, otherwise as it is.
+/// Runs an optimized plan: as a search if it has that shape, otherwise as it is.
 pub(crate) async fn execute(
     engine: &Engine,
     tenant: &TenantId,
-    query: DataFrame,
+    planner: Planner,
+    plan: LogicalPlan,
     deadline: Instant,
 ) -> Result<SendableRecordBatchStream> {
-    let (planner, plan) = Planner::optimize(query)?;
     let Some(shape) = Shape::of(&plan) else {
+        if let Some(rows) = Box::pin(longest::execute(&planner, &plan)).await? {
+            return Ok(rows);
+        }
         let plan = Box::pin(keys_first::apply(&planner, plan)).await?;
         return engine.execute(tenant, planner.physical(&plan).await?).await;
     };
@@ -213,6 +217,7 @@ impl Search {
             if let Ok(Some(joined)) = next {
                 let best =
                     joined.map_err(|error| DataFusionError::ExecutionJoin(Box::new(error)))?;
+                self.sources.count_examined(self.examined.len());
                 self.examined.push(best?);
             }
         }

@@ -6,20 +6,33 @@ use watershed_query::QueryError;
 use watershed_schema::sql::literal;
 use watershed_supervision::boxed;
 
-use crate::selection::{Selection, between, list};
+use crate::selection::{MICROS, Selection, between, list};
 use crate::{Reader, whole};
 
 const LISTED_MAX: usize = 100;
 const IDS_MAX: usize = 200;
 const WHO_BYTES_MAX: usize = 1_024;
+/// The numbers of the newest events in which the listed persons are looked for first.
+const NEWEST_EVENTS: [usize; 2] = [1_000, 10_000];
 const ERRORS: &str = "count(*) FILTER (WHERE is_error) AS errors";
+
+/// The persons of a list.
+#[derive(Debug)]
+pub struct PersonsWanted {
+    /// If it is not empty: those whose id, name or e-mail address it is a part of, at any time.
+    pub who: String,
+    /// Whether `who` is all of that value, which the word index finds.
+    pub is_exact: bool,
+    /// Whether those beyond the list are counted, which reads the whole range.
+    pub has_total: bool,
+}
 
 /// The most recently seen persons.
 #[derive(Debug, Default, Serialize, JsonSchema)]
 pub struct Persons {
     /// Up to 100.
     persons: Vec<Person>,
-    /// All in the range, or those that `who` has found, which are at most 100.
+    /// All in the range. With `who` or `total=false`, those in the list.
     total: u64,
 }
 
@@ -67,7 +80,7 @@ struct Id {
 }
 
 #[derive(Deserialize)]
-struct Count {
+struct Number {
     n: u64,
 }
 
@@ -77,9 +90,14 @@ impl Reader {
         Ok(rows.into_iter().map(|row| row.id).collect())
     }
 
-    /// The persons of a selection. With `who`, those whose id, name or e-mail address it is a part of, at any time.
+    /// The persons of a selection.
     #[boxed]
-    pub async fn persons(&self, selection: &Selection, who: &str) -> Result<Persons, QueryError> {
+    pub async fn persons(
+        &self,
+        selection: &Selection,
+        wanted: &PersonsWanted,
+    ) -> Result<Persons, QueryError> {
+        let who = wanted.who.as_str();
         if who.len() > WHO_BYTES_MAX {
             let message = format!("has {} bytes, limit {WHO_BYTES_MAX}", who.len());
             return Err(QueryError::invalid("who", message));
@@ -88,10 +106,10 @@ impl Reader {
         let ids = if who.is_empty() {
             events = selection.condition(selection.from_us);
             let ids = self.newest_persons(selection).await?;
-            if ids.len() == LISTED_MAX {
+            if ids.len() == LISTED_MAX && wanted.has_total {
                 let sql =
                     format!("SELECT count(DISTINCT person_id) AS n FROM events WHERE {events}");
-                total = self.select::<Count>(sql).await?.pop();
+                total = self.select::<Number>(sql).await?.pop();
             }
             ids
         } else {
@@ -99,11 +117,20 @@ impl Reader {
                 .replace('\\', r"\\")
                 .replace('%', r"\%")
                 .replace('_', r"\_");
-            let has = format!("ILIKE {}", literal(&format!("%{part}%")));
+            let has = |value: &str| match wanted.is_exact {
+                true => format!("lower({value}) = lower({exact})"),
+                false => format!("{value} ILIKE {}", literal(&format!("%{part}%"))),
+            };
+            let [name, id, email, reported] = [
+                "actor_name",
+                "actor_id",
+                "json_get(traits, 'email')",
+                "json_get(attributes, 'user.email')",
+            ]
+            .map(has);
             let sql = format!(
                 "SELECT person_id AS id FROM events WHERE person_id IS NOT NULL AND (actor_id = {exact} OR anonymous_id = {exact}
-                   OR actor_name {has} OR event_name = 'identify' AND (actor_id {has} OR json_get(traits, 'email') {has})
-                   OR event_source = 'sentry' AND json_get(attributes, 'user.email') {has})
+                   OR {name} OR event_name = 'identify' AND ({id} OR {email}) OR event_source = 'sentry' AND {reported})
                  GROUP BY 1 ORDER BY person_id = {exact} DESC, max(timestamp) DESC LIMIT {LISTED_MAX}"
             );
             self.ids(sql).await?
@@ -125,19 +152,42 @@ impl Reader {
 
     /// Reads more of the range only while its end has too few.
     async fn newest_persons(&self, selection: &Selection) -> Result<Vec<String>, QueryError> {
-        let (Selection { from_us, to_us, .. }, mut ids) = (selection, Vec::new());
-        for parts in [1_024, 32, 1] {
+        let Selection { from_us, to_us, .. } = *selection;
+        for events in NEWEST_EVENTS {
             let sql = format!(
-                "SELECT person_id AS id FROM events WHERE {} AND person_id IS NOT NULL
-                 GROUP BY 1 ORDER BY max(timestamp) DESC, 1 LIMIT {LISTED_MAX}",
-                selection.condition(to_us - (to_us - from_us) / parts)
+                "SELECT {MICROS} AS n FROM events WHERE {} AND (actor_id IS NOT NULL OR anonymous_id IS NOT NULL)
+                 ORDER BY timestamp DESC LIMIT 1 OFFSET {}",
+                selection.condition(from_us),
+                events - 1
             );
-            ids = self.ids(sql).await?;
+            let Some(start) = self.select::<Number>(sql).await?.pop() else {
+                return self.persons_since(selection, from_us).await;
+            };
+            let ids = self.persons_since(selection, start.n.cast_signed()).await?;
             if ids.len() == LISTED_MAX {
-                break;
+                return Ok(ids);
             }
         }
-        Ok(ids)
+        match self
+            .persons_since(selection, to_us - (to_us - from_us) / 32)
+            .await?
+        {
+            ids if ids.len() == LISTED_MAX => Ok(ids),
+            _ => self.persons_since(selection, from_us).await,
+        }
+    }
+
+    async fn persons_since(
+        &self,
+        selection: &Selection,
+        from_us: i64,
+    ) -> Result<Vec<String>, QueryError> {
+        let sql = format!(
+            "SELECT person_id AS id FROM events WHERE {} AND person_id IS NOT NULL
+             GROUP BY 1 ORDER BY max(timestamp) DESC, 1 LIMIT {LISTED_MAX}",
+            selection.condition(from_us)
+        );
+        self.ids(sql).await
     }
 
     /// The most recently active sessions that match the search as a whole.

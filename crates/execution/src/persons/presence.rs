@@ -83,7 +83,7 @@ impl ScalarUDFImpl for HasPerson {
             .as_string::<i32>()
             .iter()
             .zip(devices.as_string::<i32>());
-        let placeholders = self.0.0.placeholders();
+        let placeholders = self.0.links()?.placeholders();
         let has = BooleanBuffer::collect_bool(call.number_rows, |_| {
             let (user, device) = ids.next().unwrap_or_default();
             placeholders.real(user).is_some() || placeholders.real(device).is_some()

@@ -11,7 +11,7 @@ use datafusion::prelude::{DataFrame, coalesce, col, lit};
 use watershed_schema::{Column, TenantId};
 
 use super::read_links::Kind;
-use super::{KEY, PERSON_ID, VALUE, column, extended, joined};
+use super::{DeferredLinks, KEY, PERSON_ID, VALUE, column, extended, joined};
 use crate::persons::{ID_BYTES_MAX, person_of};
 use crate::scan::events::Events;
 use crate::{Engine, Progress, QueryError};
@@ -30,6 +30,7 @@ impl Resolver {
         engine: &Engine,
         tenant: &TenantId,
         events: &DataFrame,
+        deferred: Option<&DeferredLinks>,
     ) -> Result<Self, QueryError> {
         let scanned = match events.logical_plan() {
             LogicalPlan::TableScan(scan) => Events::of(scan).map(|it| (it, &scan.table_name)),
@@ -38,9 +39,12 @@ impl Resolver {
         let scanned = scanned.filter(|(events, _)| events.tenant == *tenant);
         let (mut scanned, name) =
             scanned.ok_or_else(|| QueryError::internal("not a scan of events"))?;
-        let (links, has_links) = match Box::pin(engine.links(scanned.clone())).await {
-            Err(QueryError::Links) => (engine.link_cache.empty().links, false),
-            links => (links?, true),
+        let (links, has_links) = match deferred.and_then(|deferred| deferred.of(&scanned)) {
+            Some(links) => (links, true),
+            None => match Box::pin(engine.links(scanned.clone())).await {
+                Err(QueryError::Links) => (Arc::new(engine.link_cache.empty().links.into()), false),
+                links => (Arc::new(links?.into()), true),
+            },
         };
         (scanned.is_of_all_time, scanned.progress) = (true, Progress::default());
         let scan =

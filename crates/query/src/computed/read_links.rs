@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 
 use arrow::array::{AsArray as _, RecordBatch};
 use arrow::datatypes::TimestampMicrosecondType;
+use datafusion::error::DataFusionError;
+use datafusion::execution::SendableRecordBatchStream;
 use datafusion::logical_expr::Expr;
 use datafusion::prelude::{col, lit};
 use futures::TryStreamExt as _;
@@ -23,6 +25,8 @@ use crate::{Engine, HotRange, Progress, QueryError};
 const DEADLINE: Duration = Duration::from_secs(3_600);
 /// Links that did not fit are not read again for this long.
 const OVERFLOW_PAUSE: Duration = Duration::from_secs(3_600);
+/// Another query holds the links for longer only while it reads many.
+const UPDATE_WAIT: Duration = Duration::from_millis(100);
 
 /// The two kinds of event that link.
 #[derive(Clone, Copy)]
@@ -81,7 +85,7 @@ impl Engine {
             known.lake_changed = events.lake_changed;
             return Ok(Arc::clone(&known.links));
         }
-        events.progress = Progress::default();
+        (events.is_of_all_time, events.progress) = (true, Progress::default());
         let engine = self.clone();
         let reading = self.spawn(Purpose::Query, DEADLINE, async move {
             let mut attempts = Attempts::begin();
@@ -103,6 +107,15 @@ impl Engine {
             }
         });
         (tokio::spawn(reading.result()).await).map_err(QueryError::internal)?
+    }
+
+    /// Whether [`Self::links`] would read only the events that are new.
+    pub(super) async fn has_links(&self, events: &Events) -> bool {
+        let slot = self.link_cache.slot(&events.tenant);
+        let is_valid =
+            |version: &Version| version.since(events.tables(), &events.tenant) != Since::Changed;
+        let known = tokio::time::timeout(UPDATE_WAIT, slot.lock()).await;
+        known.is_ok_and(|known| !known.seen.is_empty() && known.lake.as_ref().is_some_and(is_valid))
     }
 
     /// Forgets the links if the lake has changed. Returns the events to read: `hot`, if that is little and enough.
@@ -171,24 +184,11 @@ impl Engine {
         known: &mut Known,
     ) -> Result<(), QueryError> {
         let of = |error| QueryError::of(error, self.limits.memory_bytes);
-        let column = |column: Column| col(column.name());
-        let (anonymous, mut condition) = kind.parts();
-        if from > Seq::FIRST {
-            let from = lit(from.0.cast_signed());
-            condition = condition.and(column(Column::Sequence).gt_eq(from));
-        }
-        let columns = [
-            anonymous,
-            column(Column::ActorId),
-            column(Column::Timestamp),
-        ];
-        let plan = session::for_queries(self.limits.memory_bytes, cores())
-            .and_then(|session| session.read_table(Arc::new(part)))
-            .and_then(|rows| rows.filter(condition.and(column(Column::ActorId).is_not_null())))
-            .and_then(|rows| rows.select(columns))
-            .map_err(of)?;
-        let plan = Executable::of(plan).await.map_err(of)?;
-        let mut rows = plan.execute().map_err(of)?;
+        let is_new = match from > Seq::FIRST {
+            true => col(Column::Sequence.name()).gt_eq(lit(from.0.cast_signed())),
+            false => lit(true),
+        };
+        let mut rows = self.link_rows(part, kind, is_new).await.map_err(of)?;
         while let Some(batch) = rows.try_next().await.map_err(of)? {
             if add(&mut known.links, &batch) {
                 self.link_cache.fit(Arc::make_mut(&mut known.links))?;
@@ -196,10 +196,26 @@ impl Engine {
         }
         Ok(())
     }
+
+    /// The anonymous id, the user and the time of the events of this kind that meet a condition.
+    pub(super) async fn link_rows(
+        &self,
+        events: Events,
+        kind: Kind,
+        condition: Expr,
+    ) -> Result<SendableRecordBatchStream, DataFusionError> {
+        let ((anonymous, is_of_kind), user) = (kind.parts(), col(Column::ActorId.name()));
+        let plan = session::for_queries(self.limits.memory_bytes, cores())?
+            .read_table(Arc::new(events))?
+            .filter(is_of_kind.and(condition).and(user.clone().is_not_null()))?
+            .select([anonymous, user, col(Column::Timestamp.name())])
+            .map(Executable::of)?;
+        plan.await?.execute()
+    }
 }
 
 /// Returns whether the links have changed. They are copied only then, and only if a query holds them.
-fn add(links: &mut Arc<Links>, rows: &RecordBatch) -> bool {
+pub(super) fn add(links: &mut Arc<Links>, rows: &RecordBatch) -> bool {
     let [devices, users] = [0, 1].map(|at| rows.column(at).as_string::<i32>());
     let times = rows.column(2).as_primitive::<TimestampMicrosecondType>();
     let mut has_changed = false;

@@ -167,16 +167,14 @@ impl Engine {
         T: Send + 'static,
         F: Future<Output = Result<T, QueryError>> + Send + 'static,
     {
-        let query: BoxFuture<'static, _> = Box::pin(query(self.clone()));
-        let engine = self.clone();
+        let engine = self.for_request();
+        let query: BoxFuture<'static, _> = Box::pin(query(engine.clone()));
+        let deadline = engine.limits.deadline;
         let work = async move {
             let _slot = engine.admit().await?;
             query.await
         };
-        Box::pin(
-            self.spawn(Purpose::Query, self.limits.deadline, work)
-                .result(),
-        )
+        Box::pin(self.spawn(Purpose::Query, deadline, work).result())
     }
 
     /// Runs one step of a subscription or live query that compiles or evaluates SQL. It has the

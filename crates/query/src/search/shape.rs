@@ -203,7 +203,7 @@ fn grouping(aggregate: &Aggregate, is_ascending: bool) -> Option<(&Expr, String)
 }
 
 /// Whether the plan can run more than once: it has no volatile function and no subquery.
-fn is_repeatable(plan: &LogicalPlan) -> bool {
+pub(super) fn is_repeatable(plan: &LogicalPlan) -> bool {
     let is_obstacle = |expr: &Expr| {
         Ok(expr.is_volatile_node()
             || matches!(

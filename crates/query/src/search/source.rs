@@ -25,6 +25,7 @@ use super::overlap::Overlap;
 use super::shape::{Rank, Shape};
 use crate::HotRange;
 use crate::hot::TIER;
+use crate::progress::Planned;
 use crate::scan::hot;
 use crate::scan::predicates::Predicates;
 use crate::session::{Executable, Planner};
@@ -38,6 +39,9 @@ const FEW_SOURCES: usize = 32;
 const FEW_ROWS: u64 = 8 << 20;
 /// After files of this size, matches are so rare that a file is examined in one step.
 const SLICED_BYTES_MAX: u64 = 256 << 20;
+/// The slices of a file after which a search may stop. Only so many of them count without a match.
+const FLOORS: [usize; 5] = [0, 1, 4, 10, 24];
+const EMPTY_FLOORS_MAX: usize = 3;
 
 struct Source {
     /// No event in it has a greater rank.
@@ -50,6 +54,15 @@ enum Data {
     Lake { table: usize, file: FileToRead },
 }
 
+impl Source {
+    fn rows(&self) -> u64 {
+        match &self.data {
+            Data::Hot(run) => run.to.0 - run.trimmed.0,
+            Data::Lake { file, .. } => file.rows,
+        }
+    }
+}
+
 /// The sources of one search, and the means to read them.
 pub(super) struct Sources {
     pub(super) planner: Planner,
@@ -57,6 +70,9 @@ pub(super) struct Sources {
     sorted: Vec<Source>,
     /// The size of the files before each source, and of all.
     bytes_before: Vec<u64>,
+    /// The same for their rows.
+    rows_before: Vec<u64>,
+    planned: Planned,
     /// Whether a condition names ids, so that nearly every source has a match.
     is_lookup: bool,
     /// The columns of the first step.
@@ -72,6 +88,8 @@ impl Sources {
     pub(super) async fn list(planner: Planner, mut shape: Shape) -> Result<Self> {
         let predicates = Predicates::of(&shape.filters);
         shape.events = shape.events.select(&predicates).await.map_err(external)?;
+        // Its scans are planned one by one, so their own counts would always be nearly complete.
+        let progress = std::mem::take(&mut shape.events.progress);
         let (files, events) = (shape.events.take_files(), &shape.events);
         let hot = events
             .ranges
@@ -90,8 +108,9 @@ impl Sources {
             });
         }
         sorted.sort_by_key(|source| Reverse(source.best_possible));
-        let mut bytes_before = vec![0];
+        let (mut bytes_before, mut rows_before) = (vec![0], vec![0]);
         for (index, source) in sorted.iter().enumerate() {
+            rows_before.push(rows_before[index] + source.rows());
             bytes_before.push(match &source.data {
                 Data::Hot(_) => bytes_before[index],
                 Data::Lake { file, .. } => bytes_before[index] + file.size,
@@ -119,6 +138,8 @@ impl Sources {
         Ok(Self {
             context: planner.state.task_ctx(),
             keys,
+            planned: progress.plan(rows_before[sorted.len()]),
+            rows_before,
             hasher: RandomState::new(),
             is_lookup: predicates
                 .ids
@@ -150,12 +171,14 @@ impl Sources {
     /// The sources from `first` on, if id filters have left few enough to read them all at once.
     pub(super) fn few_remaining(&self, first: usize) -> Option<Range<usize>> {
         let rest = &self.sorted[first..];
-        let rows = rest.iter().map(|source| match &source.data {
-            Data::Hot(run) => run.to.0 - run.trimmed.0,
-            Data::Lake { file, .. } => file.rows,
-        });
+        let rows = rest.iter().map(Source::rows);
         (self.is_lookup && rest.len() <= FEW_SOURCES && rows.sum::<u64>() <= FEW_ROWS)
             .then_some(first..self.sorted.len())
+    }
+
+    /// Reports the progress up to and including this source.
+    pub(super) fn count_examined(&self, index: usize) {
+        self.planned.reach(self.rows_before[index + 1]);
     }
 
     pub(super) fn overlap(&self) -> Overlap<'_> {
@@ -229,8 +252,17 @@ impl Sources {
         candidates: &Mutex<Candidates>,
         on_error: OnError,
     ) -> Result<Option<Rank>> {
-        let (mut best, mut below) = (None, None);
-        for floor in self.floors(index).await?.into_iter().chain([Rank::LAST]) {
+        let (mut best, mut below) = (None::<Rank>, None);
+        for (at, floor) in self
+            .floors(index)
+            .await?
+            .into_iter()
+            .chain([Rank::LAST])
+            .enumerate()
+        {
+            if at >= EMPTY_FLOORS_MAX && best.is_none() && floor > Rank::LAST {
+                continue;
+            }
             let ranks = (floor, below.replace(floor));
             best = best.max(
                 self.examine_ranks(index, ranks, candidates, on_error)
@@ -267,7 +299,7 @@ impl Sources {
         let apart = ranks.windows(2).filter(|pair| pair[0].0 > pair[1].1);
         let floors = apart.map(|pair| pair[0].0).enumerate();
         Ok(floors
-            .filter_map(|(at, floor)| [0, 1, 4].contains(&at).then_some(floor))
+            .filter_map(|(at, floor)| FLOORS.contains(&at).then_some(floor))
             .collect())
     }
 

@@ -25,7 +25,7 @@ use super::request::Request;
 use crate::runtime::Scope;
 use crate::search::{self, Shape};
 use crate::session::{Executable, Planner};
-use crate::{Engine, optimization};
+use crate::{Engine, QueryError, optimization};
 
 /// A row of the result: its kind and its text.
 type Row = (&'static str, String);
@@ -35,12 +35,30 @@ pub(super) async fn execute(
     request: &Request,
     query: DataFrame,
     end: Instant,
-) -> Result<SendableRecordBatchStream> {
-    match query.logical_plan() {
-        LogicalPlan::Explain(_) => Box::pin(explain(request, query)).await,
-        LogicalPlan::Analyze(_) => Box::pin(analyze(request, query, end)).await,
-        _ => search::execute(&request.engine, &request.tenant, query, end).await,
-    }
+) -> Result<SendableRecordBatchStream, QueryError> {
+    let Request {
+        engine,
+        tenant,
+        links,
+        ..
+    } = request;
+    let failed = |error| request.failure(error);
+    let rows = match query.logical_plan() {
+        LogicalPlan::Explain(_) => {
+            links.read_all(engine).await?;
+            Box::pin(explain(request, query)).await
+        }
+        LogicalPlan::Analyze(_) => {
+            links.read_all(engine).await?;
+            Box::pin(analyze(request, query, end)).await
+        }
+        _ => {
+            let (planner, plan) = Planner::optimize(query).map_err(failed)?;
+            let plan = Box::pin(links.resolve(engine, &planner, plan)).await?;
+            Box::pin(search::execute(engine, tenant, planner, plan, end)).await
+        }
+    };
+    rows.map_err(failed)
 }
 
 async fn explain(request: &Request, query: DataFrame) -> Result<SendableRecordBatchStream> {
@@ -110,7 +128,8 @@ async fn totals(
 ) -> Result<RecordBatch> {
     let shown = opaque(query.clone(), search.is_some()).await?.plan;
     let (start, mut rows) = (Instant::now(), 0);
-    let mut batches = search::execute(&engine, &tenant, query, end).await?;
+    let (planner, plan) = Planner::optimize(query)?;
+    let mut batches = search::execute(&engine, &tenant, planner, plan, end).await?;
     while let Some(batch) = batches.try_next().await? {
         rows += batch.num_rows();
     }

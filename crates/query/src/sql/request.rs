@@ -17,7 +17,7 @@ use watershed_schema::TenantId;
 use super::params::{self, Param};
 use super::{guard, syntax};
 use crate::computed::missed::{self, Missed};
-use crate::computed::{Needs, PERSON_ID};
+use crate::computed::{DeferredLinks, Needs, PERSON_ID};
 use crate::metrics::function::{PROMQL, PromqlFunction};
 use crate::optimizer::unused_columns;
 use crate::runtime::threads;
@@ -53,12 +53,14 @@ pub(super) struct Request {
     pub(super) deadline: Duration,
     pub(super) params: Vec<Param>,
     pub(super) tenant: TenantId,
+    /// Those of the last plan.
+    pub(super) links: DeferredLinks,
     sql: String,
 }
 
 impl Request {
     pub(super) fn sql(engine: &Engine, query: SqlQuery) -> Self {
-        let mut engine = engine.clone();
+        let mut engine = engine.for_request();
         let requested = query.deadline.unwrap_or(Duration::MAX);
         engine.limits.deadline = requested.min(engine.limits.deadline);
         engine.spill_deadline = requested.min(engine.spill_deadline);
@@ -67,6 +69,7 @@ impl Request {
             engine,
             params: query.params,
             tenant: query.tenant,
+            links: DeferredLinks::default(),
             sql: query.sql,
         }
     }
@@ -92,6 +95,7 @@ impl Request {
     /// The logical plan over the tenant's events of this moment. Its parameters have no values yet.
     pub(super) async fn plan(&self) -> Result<DataFrame, QueryError> {
         let failed = |error| self.failure(error);
+        self.links.begin();
         let open = match self.engine.postgres {
             Some(_) => session::for_postgres,
             None => session::for_queries,
@@ -175,7 +179,12 @@ impl Request {
         let needed = self.needed(session, state, &stored, needs.names(), missed);
         let needed = Box::pin(needed).await?;
         needs.keep(&needed);
-        let events = Box::pin(self.engine.with_computed(&self.tenant, &needs, events)).await?;
+        let events =
+            Box::pin(
+                self.engine
+                    .with_computed(&self.tenant, &needs, events, Some(&self.links)),
+            )
+            .await?;
         self.replace_events(session, events.into_view())?;
         let plan = finish(self.planned(state, self.parse(state)?).await)?;
         unused_columns::of_view(plan).map_err(failed)
@@ -253,7 +262,11 @@ impl Request {
     async fn register_persons(&self, session: &SessionContext) -> Result<(), QueryError> {
         let failed = |error| self.failure(error);
         let events = session.table(EVENTS).await.map_err(failed)?;
-        let persons = self.engine.persons(&self.tenant, events).await?.into_view();
+        let persons = self
+            .engine
+            .persons(&self.tenant, events, Some(&self.links))
+            .await?
+            .into_view();
         session
             .register_table(PERSONS, persons)
             .map(drop)
@@ -263,7 +276,9 @@ impl Request {
     /// Pins the tenant's events as the table `events`.
     async fn register_events(&self, session: &SessionContext) -> Result<(), QueryError> {
         let Engine { hot, lake, .. } = &self.engine;
-        let events = Events::pin(&self.tenant, None, hot, lake.as_deref()).await?;
+        let mut events = Events::pin(&self.tenant, None, hot, lake.as_deref()).await?;
+        events.progress = self.engine.progress.clone();
+        events.subset.clone_from(&self.engine.subset);
         let registered = session.register_table(EVENTS, Arc::new(events));
         registered.map(drop).map_err(|error| self.failure(error))
     }

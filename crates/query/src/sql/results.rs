@@ -81,8 +81,7 @@ async fn first_rows(
         None => params::bind(planned, &request.params)?,
     };
     let declared = Arc::clone(bound.schema().inner());
-    let rows = Box::pin(explain::execute(request, bound, end)).await;
-    let mut rows = rows.map_err(failed)?;
+    let mut rows = Box::pin(explain::execute(request, bound, end)).await?;
     if is_typed {
         rows = time_units::as_declared(&declared, rows)
             .await
@@ -112,6 +111,7 @@ impl<T> Producer<T> {
         let mut attempts = Attempts::begin();
         let (mut next, mut rows) = loop {
             match Box::pin(first_rows(&request, self.is_typed, end)).await {
+                Err(QueryError::Links) if request.links.turn_off() => {}
                 Err(error) if attempts.should_retry(&error) => {}
                 started => break started?,
             }

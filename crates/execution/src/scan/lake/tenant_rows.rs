@@ -146,7 +146,7 @@ impl Search<'_> {
 }
 
 /// The first row of each page of a column chunk, and then `rows`.
-fn page_starts(
+pub(super) fn page_starts(
     footer: &ParquetMetaData,
     group: usize,
     leaf: usize,
@@ -164,7 +164,7 @@ fn page_starts(
     (starts[0] == 0 && starts.is_sorted()).then_some(starts)
 }
 
-fn add(ranges: &mut Vec<Range<usize>>, rows: Range<usize>) {
+pub(super) fn add(ranges: &mut Vec<Range<usize>>, rows: Range<usize>) {
     match ranges.last_mut() {
         Some(last) if last.end == rows.start => last.end = rows.end,
         _ => ranges.push(rows),
