@@ -1,11 +1,17 @@
 /** @file Client of the HTTP API. Sends the tenant and the API key, and prompts for a key when the server requires one. */
 import { param } from "./url.js";
+import { DeadlineError, resumable } from "./work.js";
 
 /** @typedef {Record<string, any>} Row a result row; null columns are absent */
 /** @typedef {{ name: string, type: string, description: string }} Column */
 /** @typedef {{ field: string, values: { value: string, count: number }[], total: number, max_error: number }} Facet */
-/** @typedef {{ body?: object, signal?: AbortSignal, headers?: Record<string, string> }} Options */
+/**
+ * A request with a signal only reads. It can be stopped and continued, unless it `isPlain`.
+ * @typedef {{ body?: object, signal?: AbortSignal, headers?: Record<string, string>, isPlain?: boolean }} Options
+ */
+/** @import { Job } from "./work.js" */
 
+const DEADLINE_EXCEEDED = 4;
 const UNAUTHENTICATED = 16;
 
 export class ApiError extends Error {
@@ -36,7 +42,13 @@ export function setApiKey(key, remembers) {
 }
 
 /** @param {string} path below `/v1/` @param {Options} options @returns {Promise<Response>} */
-export async function request(path, options = {}) {
+export function request(path, options = {}) {
+  if (!options.signal || options.isPlain) return send(path, options);
+  return resumable(options.signal, (signal, job) => send(path, { ...options, signal }, job));
+}
+
+/** @param {string} path @param {Options} options @param {Job} [job] @returns {Promise<Response>} */
+async function send(path, options, job) {
   const { body, signal } = options;
   const key = apiKey();
   const headers = new Headers(options.headers);
@@ -46,17 +58,44 @@ export async function request(path, options = {}) {
   if (key) headers.set("x-api-key", key);
   headers.set("x-no-challenge", "1");
   if (param("tenant")) headers.set("x-scope-orgid", param("tenant"));
+  if (job) headers.set("prefer", job.isLong ? "progress, long" : "progress");
   const init = { method: body ? "POST" : "GET", body: isRaw ? body : JSON.stringify(body), headers, signal };
-  const response = await fetch(`../v1/${path}`, init).catch(() => {
+  let response = await fetch(`../v1/${path}`, init).catch(() => {
     throw new ApiError("The server cannot be reached.", 0);
   });
+  if (job && response.headers.get("content-type") === "application/x-watershed-progress")
+    response = await afterProgress(response, job).catch(incomplete);
   if (response.ok) return response;
-  const { code, error, message = error ?? `HTTP status ${response.status}` } = await response.json().catch(() => ({}));
+  const failure = await response.json().catch(() => ({}));
+  const { code, error, message = error ?? `HTTP status ${response.status}` } = failure;
+  if (job && (code === DEADLINE_EXCEEDED || failure.errorType === "timeout")) throw new DeadlineError(message);
   if (code === UNAUTHENTICATED || (error && response.status === 401)) {
     const { promptForKey } = await import("../ui/dialogs.js");
-    if (key !== apiKey() || (await promptForKey(key ? message : ""))) return request(path, options);
+    if (key !== apiKey() || (await promptForKey(key ? message : ""))) return send(path, options, job);
   }
   throw new ApiError(message, response.status);
+}
+
+/** Reads the lines that a slow response begins with, and returns the rest. @param {Response} slow @param {Job} job */
+async function afterProgress(slow, job) {
+  const reader = /** @type {ReadableStream<Uint8Array>} */ (slow.body).getReader();
+  for (let line = ""; ; ) {
+    const chunk = (await reader.read()).value ?? incomplete();
+    for (const [at, byte] of chunk.entries()) {
+      line += String.fromCharCode(byte);
+      if (!line.endsWith("\n")) continue;
+      const { status, ...events } = JSON.parse(line);
+      if (status) {
+        const rest = new ReadableStream({
+          start: (out) => out.enqueue(chunk.subarray(at + 1)),
+          pull: (out) => reader.read().then(({ value }) => (value ? out.enqueue(value) : out.close())),
+          cancel: () => reader.cancel(),
+        });
+        return new Response(rest, { status });
+      }
+      [job.events, line] = [events, ""];
+    }
+  }
 }
 
 /** The server aborts the body when a query fails after its first rows. @returns {never} */

@@ -75,3 +75,15 @@ export function allOf(...searches) {
 
 /** Returns the SQL condition of a search. @param {string} query */
 export const searchSql = (query) => (query.trim() ? `search(${quote(query)})` : "true");
+
+/** Searches that indexes answer at once, for some of the matches of one with free text. @param {string} query */
+export function quickSearches(query) {
+  const isText = (/** @type {Term} */ { field, negated, quoted, value }) =>
+    !field && !negated && /[\p{L}\p{N}]/u.test(value) && (quoted || !/[*:]/.test(value));
+  const texts = (filters(query) ?? []).filter(isText);
+  const withField = (/** @type {string} */ search, /** @type {Term} */ { start }) =>
+    `${search.slice(0, start)}word:${search.slice(start)}`;
+  const trace = texts.find(({ value }) => /^[\da-f]{32}$/i.test(value));
+  const ofTrace = trace ? [allOf(query, term("trace_id", trace.value.toLowerCase()))] : [];
+  return texts.length > 0 ? [texts.reduceRight(withField, query), ...ofTrace] : [];
+}

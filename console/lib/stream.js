@@ -45,7 +45,7 @@ export async function follow(query, { signal, onMessage, onConnection }) {
     document.addEventListener("visibilitychange", close, { signal: connection.signal });
     try {
       const options = { signal: AbortSignal.any([signal, connection.signal]), headers: { "last-event-id": token } };
-      const response = await request(`stream?${new URLSearchParams(query)}`, options);
+      const response = await request(`stream?${new URLSearchParams(query)}`, { ...options, isPlain: true });
       onConnection?.(true);
       for await (const chunk of lines(response)) {
         clearTimeout(watchdog);

@@ -3,6 +3,7 @@ import { errorBox, fill, place } from "../lib/dom.js";
 import { refreshes } from "../lib/url.js";
 
 /** @import { Child } from "../lib/dom.js" */
+/** @typedef {(content: Child | Child[]) => void} Show shows what there is so far */
 
 export class Region extends HTMLElement {
   #key = "";
@@ -10,7 +11,7 @@ export class Region extends HTMLElement {
 
   /**
    * Renders again if the inputs changed. The signal aborts when the content is replaced or removed.
-   * @param {unknown[]} inputs @param {(signal: AbortSignal) => Promise<Child | Child[]>} render
+   * @param {unknown[]} inputs @param {(signal: AbortSignal, show: Show) => Promise<Child | Child[]>} render
    */
   async load(inputs, render) {
     const key = JSON.stringify([refreshes, inputs]);
@@ -20,7 +21,14 @@ export class Region extends HTMLElement {
     this.#loading = new AbortController();
     const { signal } = this.#loading;
     this.ariaBusy = "true";
-    const content = await render(signal).catch(errorBox);
+    this.classList.remove("growing");
+    /** @type {Show} */
+    const show = (some) => {
+      if (signal.aborted) return;
+      place(this, [some].flat());
+      this.classList.add("growing");
+    };
+    const content = await render(signal, show).catch(errorBox);
     if (signal.aborted) return;
     place(this, [content].flat());
     this.ariaBusy = "false";

@@ -1,6 +1,7 @@
 /** @file A grid of panels with one range and one cursor. It loads them in one request, and refreshes them. */
 import { errorBox, h, place } from "../../lib/dom.js";
 import { setRange } from "../../lib/time.js";
+import { DeadlineError, resumable } from "../../lib/work.js";
 import { runPanels } from "./run.js";
 import { Tile } from "./tile.js";
 
@@ -92,15 +93,19 @@ export class Board {
     this.#loading = new AbortController();
     this.#endedAt = Infinity;
     const signal = AbortSignal.any([this.#signal, this.#loading.signal]);
-    const [keys, waiting] = [tiles.map(this.#keyOf), new Set(tiles)];
-    const panels = tiles.map(({ panel }) => requestOf(panel));
+    const waiting = new Set(tiles);
     try {
-      this.#inputs ??= /** @type {Source} */ (this.#source).read();
-      for await (const result of runPanels(panels, this.#inputs, signal)) {
-        const tile = tiles[result.index];
-        if (keys[result.index] === this.#keyOf(tile)) tile.receive(keys[result.index], result);
-        waiting.delete(tile);
-      }
+      await resumable(signal, async (running, job) => {
+        this.#endedAt = Infinity;
+        const late = await this.#run(waiting, running, () => {
+          const done = tiles.length - waiting.size;
+          job.position = { share: done / tiles.length, note: `${done} of ${tiles.length} panels are loaded.` };
+        });
+        if (!late) return;
+        // Refreshes go on without the user.
+        this.#endedAt = Date.now();
+        throw new DeadlineError(late);
+      });
       this.failure.hidden = true;
       this.failure.replaceChildren();
     } catch (error) {
@@ -108,6 +113,25 @@ export class Board {
       this.#fail(error, waiting);
     }
     if (!signal.aborted) this.#endedAt = Date.now();
+  }
+
+  /**
+   * Only the tiles that reach their deadline stay in `waiting`. Returns the error of one.
+   * @param {Set<Tile>} waiting @param {AbortSignal} signal @param {() => void} onResult
+   */
+  async #run(waiting, signal, onResult) {
+    const tiles = [...waiting];
+    const [keys, panels] = [tiles.map(this.#keyOf), tiles.map(({ panel }) => requestOf(panel))];
+    let late = "";
+    this.#inputs ??= /** @type {Source} */ (this.#source).read();
+    for await (const result of runPanels(panels, this.#inputs, signal)) {
+      const tile = tiles[result.index];
+      if (keys[result.index] === this.#keyOf(tile)) tile.receive(keys[result.index], result);
+      if (result.error && /setting query_\w*deadline|reached its deadline/.test(result.error)) late = result.error;
+      else waiting.delete(tile);
+      onResult();
+    }
+    return late;
   }
 
   /** A result stays if only its refresh failed. @param {unknown} error @param {Set<Tile>} tiles */

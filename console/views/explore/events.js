@@ -1,9 +1,9 @@
 /** @file The events of a search, newest first. Older ones load on scrolling. */
-import { sql } from "../../lib/api.js";
 import { errorBox, h } from "../../lib/dom.js";
 import { exceptionOf, refOf } from "../../lib/event.js";
 import { duration, timestamp } from "../../lib/format.js";
-import { currentRange, parseTime, rangeSql } from "../../lib/time.js";
+import { Newest } from "../../lib/newest.js";
+import { currentRange, parseTime } from "../../lib/time.js";
 import { link, linkWith, param, setParams, watch } from "../../lib/url.js";
 import { colored } from "../../ui/ansi.js";
 import { statusBadge, typeBadge } from "../../ui/badges.js";
@@ -15,11 +15,9 @@ import { conditionSql, currentKind, KINDS } from "./kinds.js";
 
 /** @import { Row } from "../../lib/api.js" */
 
-const PAGE_ROWS = 200;
-
-/** @param {AbortSignal} signal @param {() => void} onArrival */
-export async function eventList(signal, onArrival) {
-  const condition = conditionSql();
+/** @param {AbortSignal} signal @param {import("../../ui/region.js").Show} show @param {() => void} onArrival */
+export async function eventList(signal, show, onArrival) {
+  let isLoading = true;
   const list = new VirtualList({
     label: "Events",
     render: row,
@@ -28,45 +26,41 @@ export async function eventList(signal, onArrival) {
   });
   // Subscribing before the query leaves no gap between the two.
   const tail = param("live")
-    ? await (await import("./tail.js")).liveTail(list, condition, signal, onArrival)
+    ? await (await import("./tail.js")).liveTail(list, conditionSql(), signal, onArrival)
     : undefined;
-  const where = `${rangeSql(currentRange())}\n  AND ${condition}`;
   const columns = await selectList();
-  const statement = (older = "") =>
-    `SELECT ${columns}\nFROM events\nWHERE ${where}${older}\nORDER BY timestamp DESC, _shard DESC, _seq DESC LIMIT ${PAGE_ROWS}`;
-  let page = await sql(statement(), signal);
+  const found = new Newest({ columns, range: currentRange(), search: param("q"), condition: conditionSql, lineOf });
+  const open = linkButton("Open in SQL", link("sql", { sql: found.statement() }));
+  const content = [heading("Newest first", tail?.status, open), list];
+  const select = () => param("event") && list.select(list.items.find((event) => refOf(event) === param("event")));
+  watch(["wrap"], signal, () => list.redraw());
+  watch(["event"], signal, select);
 
-  async function loadOlder() {
-    const last = page[PAGE_ROWS - 1];
-    if (!last || tail) return;
-    page = [];
-    const tie = `_shard < ${last._shard} OR _shard = ${last._shard} AND _seq < ${last._seq}`;
-    try {
-      page = await sql(
-        statement(` AND timestamp <= '${last.timestamp}' AND (timestamp < '${last.timestamp}' OR ${tie})`),
-        signal,
-      );
-      list.show(list.items.concat(page.map(lineOf)));
-    } catch (error) {
-      if (!signal.aborted) list.after(errorBox(error));
-    }
+  async function loadPage() {
+    isLoading = true;
+    await found.loadPage(signal, (lines) => {
+      list.show(lines);
+      if (!list.isConnected) show(content);
+    });
+    isLoading = false;
+    list.show(found.lines);
   }
 
-  if (page.length === 0 && !tail) {
+  function loadOlder() {
+    if (!isLoading && found.hasMore && !tail)
+      loadPage().catch((error) => signal.aborted || list.after(errorBox(error)));
+  }
+
+  await loadPage();
+  if (found.lines.length === 0 && !tail) {
     const note = await nothing(currentKind().where ? "such events" : "events", currentKind().where ?? "true", signal);
     if (currentKind() !== KINDS[""])
       note.append(h("a", { href: linkWith({ show: "" }) }, "Search all kinds of events"));
     return note;
   }
-  list.show(page.map(lineOf));
   tail?.start();
-  watch(["wrap"], signal, () => list.redraw());
-  watch(
-    ["event"],
-    signal,
-    () => param("event") && list.select(list.items.find((event) => refOf(event) === param("event"))),
-  );
-  return [heading("Newest first", tail?.status, linkButton("Open in SQL", link("sql", { sql: statement() }))), list];
+  select();
+  return content;
 }
 
 /** @param {Row} line */

@@ -26,7 +26,8 @@ export function currentKind() {
 }
 
 /** The condition of the tab and the search. */
-export const conditionSql = () => [currentKind().where, searchSql(param("q"))].filter(Boolean).join(" AND ");
+export const conditionSql = (search = param("q")) =>
+  [currentKind().where, searchSql(search)].filter(Boolean).join(" AND ");
 
 /** The histogram of the tab and the search. */
 export function histogramPanel() {

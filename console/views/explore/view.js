@@ -41,7 +41,9 @@ export default function explore(page, signal) {
     h("div", "split explore", aside, h("div", "stack grow", summary, events), detailsPanel(signal)),
   );
   return () => {
-    events.load([["q", "show", "live", "columns"].map(params), rangeKey()], (loading) => eventList(loading, onArrival));
+    events.load([["q", "show", "live", "columns"].map(params), rangeKey()], (loading, show) =>
+      eventList(loading, show, onArrival),
+    );
     update();
   };
 }

@@ -2,6 +2,7 @@
 import { quote, sql } from "../../lib/api.js";
 import { errorBox } from "../../lib/dom.js";
 import { count } from "../../lib/format.js";
+import { beyond, Newest } from "../../lib/newest.js";
 import { allOf, searchSql } from "../../lib/search.js";
 import { currentRange, DAY, rangeSql } from "../../lib/time.js";
 import { linkWith, param, watch } from "../../lib/url.js";
@@ -12,7 +13,6 @@ import { LINES_MAX, lineTable } from "./table.js";
 
 /** @import { Row } from "../../lib/api.js" */
 
-const PAGE_LINES = 200;
 const AROUND_LINES = 100;
 /** The columns that identify the process that wrote a line. */
 const SOURCE = ["service_name", "service_instance", "host_name", "k8s_pod"];
@@ -23,11 +23,6 @@ async function read(where, order, limit, signal) {
     ORDER BY timestamp ${order}, _shard ${order}, _seq ${order} LIMIT ${limit}`;
   return (await sql(statement, signal)).map(lineOf);
 }
-
-/** SQL for the lines before or after one. @param {Row} line @param {"<" | ">"} side */
-const beyond = ({ timestamp, _shard, _seq }, side) =>
-  `timestamp ${side}= '${timestamp}' AND (timestamp ${side} '${timestamp}'
-    OR _shard ${side} ${_shard} OR _shard = ${_shard} AND _seq ${side} ${_seq})`;
 
 /** Shows lines, and marks the one whose details are open. @param {ReturnType<typeof lineTable>} list @param {Row[]} lines @param {AbortSignal} signal */
 function fill(list, lines, signal) {
@@ -45,33 +40,35 @@ export const linesPanel = () => ({
 });
 
 /** The condition of the lines that match the search. */
-export const linesSql = () => `is_log AND ${searchSql(param("q"))}`;
+export const linesSql = (search = param("q")) => `is_log AND ${searchSql(search)}`;
 
-/** @param {AbortSignal} signal @param {() => void} onArrival */
-export async function newest(signal, onArrival) {
-  const condition = linesSql();
+/** @param {AbortSignal} signal @param {import("../../ui/region.js").Show} show @param {() => void} onArrival */
+export async function newest(signal, show, onArrival) {
   const list = lineTable();
   // Subscribing before the query leaves no gap between the two.
   const tail = param("live")
-    ? await (await import("../explore/tail.js")).liveTail(list, condition, signal, onArrival)
+    ? await (await import("../explore/tail.js")).liveTail(list, linesSql(), signal, onArrival)
     : undefined;
-  const where = `${rangeSql(currentRange())} AND ${condition}`;
-  const lines = await read(where, "DESC", PAGE_LINES, signal);
-  if (lines.length === 0 && !tail) return nothing("log lines", "is_log", signal);
-  fill(list, lines, signal);
+  const columns = await selectList();
+  const found = new Newest({ columns, range: currentRange(), search: param("q"), condition: linesSql, lineOf });
+  await found.loadPage(signal, (lines) => {
+    list.show(lines);
+    show(list);
+  });
+  if (found.lines.length === 0 && !tail) return nothing("log lines", "is_log", signal);
+  fill(list, found.lines, signal);
   tail?.start();
   const older = button("Load older lines", () => loadOlder().catch((error) => older.replaceWith(errorBox(error))));
   async function loadOlder() {
     older.disabled = true;
-    const last = list.items[list.items.length - 1];
-    const page = await read(`${where} AND ${beyond(last, "<")}`, "DESC", PAGE_LINES, signal);
-    list.show(list.items.concat(page));
+    await found.loadPage(signal, list.show);
+    list.show(found.lines);
     older.disabled = false;
-    if (page.length < PAGE_LINES) older.remove();
+    if (!found.hasMore) older.remove();
     else if (list.items.length === LINES_MAX)
       older.replaceWith(muted(`These are the newest ${count(LINES_MAX)} lines. Narrow the search or the time range.`));
   }
-  if (lines.length === PAGE_LINES && !tail) list.append(older);
+  if (found.hasMore && !tail) list.append(older);
   return [tail && heading(`The newest ${count(LINES_MAX)} lines`, tail.status), list];
 }
 

@@ -28,7 +28,7 @@ export default function logs(page, signal) {
   );
   if (param("tab") === "patterns") {
     page.append(bar, h("div", "split", content, detailsPanel(signal)));
-    return () => content.load([param("q"), param("new"), rangeKey()], patterns);
+    return () => content.load([param("q"), param("new"), param("exact"), rangeKey()], patterns);
   }
 
   const { summary, aside, showFacets, update, onArrival } = counts(
@@ -50,8 +50,8 @@ export default function logs(page, signal) {
     h("div", "split", aside, h("div", "stack grow", summary, content), detailsPanel(signal)),
   );
   return () => {
-    content.load([["q", "live", "columns", "around"].map(params), rangeKey()], (loading) =>
-      param("around") ? around(loading) : newest(loading, onArrival),
+    content.load([["q", "live", "columns", "around"].map(params), rangeKey()], (loading, show) =>
+      param("around") ? around(loading) : newest(loading, show, onArrival),
     );
     // The lines around one are not those of the search.
     update({ hidden: param("around") !== "" });

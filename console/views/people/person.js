@@ -46,8 +46,8 @@ export default function personPage(page) {
       }
       const ids = visits.map((visit) => visit.session_id);
       const sessions = await summarizeSessions(ids, loading);
-      // Spans from before the sign-in have only the session.
-      const events = ids.length > 0 ? `(${own} OR person_id IS NULL AND session_id IN (${ids.map(quote)}))` : own;
+      // Spans from before the sign-in have only the session. Apart, both conditions are lookups.
+      const events = ids.length > 0 ? [own, `person_id IS NULL AND session_id IN (${ids.map(quote)})`] : [own];
       return [
         h(
           "header",
@@ -133,13 +133,20 @@ const sessionsCard = (sessions, total) =>
     ),
   );
 
-/** The newest first. @param {string} own the person's events @param {AbortSignal} signal */
+/** @param {Row} a @param {Row} b */
+const newestFirst = (a, b) => parseTime(b.timestamp) - parseTime(a.timestamp);
+
+/** The newest first. @param {string[]} own conditions for the person's events @param {AbortSignal} signal */
 async function loadEvents(own, signal) {
   const select = (/** @type {string} */ where, columns = TIMELINE_COLUMNS, limit = EVENTS_MAX) =>
     sql(`SELECT ${columns} FROM events WHERE ${where} ORDER BY timestamp DESC LIMIT ${limit}`, signal);
+  const selectOwn = async (/** @type {string} */ where, columns = TIMELINE_COLUMNS, limit = EVENTS_MAX) => {
+    const parts = await Promise.all(own.map((one) => select(`${one} AND ${where}`, columns, limit)));
+    return parts.flat().sort(newestFirst).slice(0, limit);
+  };
   const [events, spans] = await Promise.all([
-    select(`${own} AND event_type <> 'replay' AND ${SELECTIONS[param("only")] ?? SELECTIONS[""]}`),
-    select(`${own} AND event_type = 'trace' AND trace_id IS NOT NULL`, "trace_id, timestamp", TRACES_MAX),
+    selectOwn(`event_type <> 'replay' AND ${SELECTIONS[param("only")] ?? SELECTIONS[""]}`),
+    selectOwn("event_type = 'trace' AND trace_id IS NOT NULL", "trace_id, timestamp", TRACES_MAX),
   ]);
   const isCut = events.length === EVENTS_MAX;
   if (spans.length > 0) {
@@ -152,10 +159,10 @@ async function loadEvents(own, signal) {
     events.push(...(await select(`${rangeSql(range)} AND trace_id IN (${traces}) AND is_error AND person_id IS NULL`)));
   }
   const distinct = new Map(events.map((event) => [refOf(event), event]));
-  return { events: [...distinct.values()].sort((a, b) => parseTime(b.timestamp) - parseTime(a.timestamp)), isCut };
+  return { events: [...distinct.values()].sort(newestFirst), isCut };
 }
 
-/** @param {string} own @param {AbortSignal} signal */
+/** @param {string[]} own @param {AbortSignal} signal */
 function timeline(own, signal) {
   const content = region("stack grow");
   watch(["only"], signal, () =>

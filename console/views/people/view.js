@@ -1,17 +1,19 @@
 /** @file People: a search by id, name or e-mail address; with an id, the page of one person. */
-import { json } from "../../lib/api.js";
-import { h } from "../../lib/dom.js";
+import { json, sql } from "../../lib/api.js";
+import { errorBox, h } from "../../lib/dom.js";
 import { count, dateTime, people } from "../../lib/format.js";
 import { namePersons } from "../../lib/persons.js";
-import { bounds, currentRange, parseTime, rangeKey } from "../../lib/time.js";
-import { param, submit, watch } from "../../lib/url.js";
+import { bounds, currentRange, parseTime, rangeKey, rangeSql } from "../../lib/time.js";
+import { linkWith, param, submit, watch } from "../../lib/url.js";
 import { nothing } from "../../ui/nothing.js";
-import { empty, heading, muted, toolbar } from "../../ui/parts.js";
+import { empty, heading, linkButton, muted, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
 import { personLink } from "../../ui/visits.js";
 import personPage from "./person.js";
+
+/** @import { Row } from "../../lib/api.js" */
 
 const DEFAULT_RANGE = "14d";
 const PEOPLE_MAX = 100;
@@ -28,7 +30,7 @@ export default function peopleView(page, signal) {
   });
   const onsubmit = (/** @type {Event} */ event) => {
     event.preventDefault();
-    submit({ who: input.value.trim() });
+    submit({ who: input.value.trim(), parts: "" });
   };
   const range = rangePicker(signal, DEFAULT_RANGE);
   watch(["who"], signal, () => {
@@ -36,35 +38,63 @@ export default function peopleView(page, signal) {
     range[0].hidden = param("who") !== "";
   });
   page.append(toolbar("People", h("form", { class: "completion", role: "search", onsubmit }, input), range), content);
-  return () => content.load([param("who"), rangeKey()], (loading) => list(param("who"), loading));
+  return () =>
+    content.load([param("who"), param("parts"), rangeKey()], (loading, show) =>
+      param("who") ? find(param("who"), loading, show) : recent(loading, show),
+    );
 }
 
-/** @param {string} who @param {AbortSignal} signal */
-async function list(who, signal) {
-  const query = new URLSearchParams({ who, ...bounds(currentRange(DEFAULT_RANGE)) });
-  /** @type {{ persons: import("../../lib/api.js").Row[], total: number }} */
-  const { persons: rows, total } = await json(`persons?${query}`, { signal });
-  if (rows.length === 0)
-    return who
-      ? empty(
-          "No person matches",
-          "Names and e-mail addresses come from identify calls. An anonymous id must be complete.",
-        )
-      : nothing("people", "actor_id IS NOT NULL OR anonymous_id IS NOT NULL", signal);
+/** The total reads the whole range, so the list does not wait for it. @param {AbortSignal} signal @param {import("../../ui/region.js").Show} show */
+async function recent(signal, show) {
+  const range = currentRange(DEFAULT_RANGE);
+  const { length, list } = await load({ ...bounds(range), total: "false" }, signal);
+  if (length === 0) return nothing("people", "actor_id IS NOT NULL OR anonymous_id IS NOT NULL", signal);
+  if (length < PEOPLE_MAX) return [heading(people(length)), list];
+  const cut = muted(`The most recent ${length}`);
+  const first = [heading(`At least ${people(length)}`, cut), list];
+  show(first);
+  return sql(`SELECT count(DISTINCT person_id) AS total FROM events WHERE ${rangeSql(range)}`, signal).then(
+    ([{ total }]) => [heading(people(total), total > length && cut), list],
+    (error) => [...first, errorBox(error)],
+  );
+}
+
+/** Whole values come first. A whole address needs no scan. @param {string} who @param {AbortSignal} signal @param {import("../../ui/region.js").Show} show */
+async function find(who, signal, show) {
+  const exact = await load({ who, exact: "true" }, signal);
+  if (exact.length > 0) {
+    const more = who.includes("@") && !param("parts") && linkButton("Find partial matches", linkWith({ parts: 1 }));
+    const first = [heading(people(exact.length), muted("Exact matches of all time"), more), exact.list];
+    if (more) return first;
+    show(first);
+  }
+  const { length, list } = await load({ who }, signal);
+  if (length === 0)
+    return empty(
+      "No person matches",
+      "Names and e-mail addresses come from identify calls. An anonymous id must be complete.",
+    );
+  return [
+    heading(people(length), length === PEOPLE_MAX && muted(`The most recent ${length}`), muted("Of all time")),
+    list,
+  ];
+}
+
+/** @param {Record<string, string>} query @param {AbortSignal} signal */
+async function load(query, signal) {
+  /** @type {Row[]} */
+  const rows = (await json(`persons?${new URLSearchParams(query)}`, { signal })).persons;
   const personOf = await namePersons(
     rows.map((row) => row.person_id),
     signal,
   );
-  const isCut = who ? rows.length === PEOPLE_MAX : total > rows.length;
-  return [
-    heading(people(total), isCut && muted(`The most recent ${rows.length}`), who && muted("Of all time")),
-    table(rows, [
-      { title: "Person", cell: (row) => personLink(personOf(row.person_id)) },
-      { title: "Id", cell: (row) => h("span", "mono muted", row.person_id) },
-      { title: "Last seen", cell: (row) => h("span", "mono muted", dateTime(parseTime(row.last_seen))) },
-      { title: "Sessions", numeric: true, cell: (row) => count(row.sessions) },
-      { title: "Views and events", numeric: true, cell: (row) => count(row.product_events) },
-      { title: "Errors", numeric: true, cell: (row) => h("span", row.errors > 0 ? "bad" : "muted", count(row.errors)) },
-    ]),
-  ];
+  const list = table(rows, [
+    { title: "Person", cell: (row) => personLink(personOf(row.person_id)) },
+    { title: "Id", cell: (row) => h("span", "mono muted", row.person_id) },
+    { title: "Last seen", cell: (row) => h("span", "mono muted", dateTime(parseTime(row.last_seen))) },
+    { title: "Sessions", numeric: true, cell: (row) => count(row.sessions) },
+    { title: "Views and events", numeric: true, cell: (row) => count(row.product_events) },
+    { title: "Errors", numeric: true, cell: (row) => h("span", row.errors > 0 ? "bad" : "muted", count(row.errors)) },
+  ]);
+  return { length: rows.length, list };
 }

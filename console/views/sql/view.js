@@ -6,6 +6,7 @@ import { parseExact } from "../../lib/event.js";
 import { count, duration, plural } from "../../lib/format.js";
 import { follow, lines } from "../../lib/stream.js";
 import { link, param, setParams, submit, watch } from "../../lib/url.js";
+import { DeadlineError, resumable } from "../../lib/work.js";
 import { tabs, toggleButton } from "../../ui/controls.js";
 import { keepActions } from "../../ui/keep.js";
 import { button, empty, heading, muted, select, toolbar } from "../../ui/parts.js";
@@ -113,7 +114,7 @@ function display(rows, described, signal) {
 }
 
 /** @param {string} statement @param {AbortSignal} signal */
-async function runOnce(statement, signal) {
+async function readRows(statement, signal) {
   const startedAt = performance.now();
   /** @type {Row[]} */
   const rows = [];
@@ -122,13 +123,18 @@ async function runOnce(statement, signal) {
   for await (const chunk of lines(await request("sql", { body: { sql: statement, format: "ndjson" }, signal }))) {
     for (const line of chunk.slice(0, ROWS_MAX + 1 - rows.length)) {
       // A search that reaches its deadline sends the reason as its last line.
-      if (line.startsWith('{"_error":')) throw new Error(JSON.parse(line)._error);
+      if (line.startsWith('{"_error":')) throw new DeadlineError(JSON.parse(line)._error);
       size += line.length;
       rows.push(parseExact(line));
     }
     if (isCut()) break;
   }
-  const took = duration(performance.now() - startedAt);
+  return { rows, isCut: isCut(), took: duration(performance.now() - startedAt) };
+}
+
+/** @param {string} statement @param {AbortSignal} signal */
+async function runOnce(statement, signal) {
+  const { rows, isCut, took } = await resumable(signal, (running) => readRows(statement, running));
   // Rows omit null columns. Statements that cannot be described, such as EXPLAIN, use the names in their rows.
   const columns = await sql(`DESCRIBE ${statement}`, signal).catch(() => []);
   const shown = rows.slice(0, ROWS_MAX);
@@ -146,9 +152,7 @@ async function runOnce(statement, signal) {
   );
   return [
     heading(
-      isCut()
-        ? `The first ${count(shown.length)} rows; downloads have all`
-        : `${plural(rows.length, "row")} in ${took}`,
+      isCut ? `The first ${count(shown.length)} rows; downloads have all` : `${plural(rows.length, "row")} in ${took}`,
       switcher,
       downloads,
       keepActions(() => panelOf(statement)),

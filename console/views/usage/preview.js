@@ -12,7 +12,7 @@ export async function previewOf(query, body, signal) {
   const brief = await json(`policy/preview${query}&changes_only=true`, { body, signal });
   const { changes } = brief;
   if (changes.length > 0 && changes.every((/** @type {Row} */ change) => change.kind === "limit")) return brief;
-  return json(`policy/preview${query}`, { body, signal }).catch((error) => {
+  return json(`policy/preview${query}`, { body, signal, isPlain: true }).catch((error) => {
     if (!(error instanceof ApiError)) throw error;
     return { ...brief, warnings: [...brief.warnings, `The stored events could not be counted: ${error.message}`] };
   });

@@ -8,6 +8,7 @@
 mod body;
 mod credential;
 mod endpoints;
+mod progress;
 mod sentry;
 
 use std::net::SocketAddr;
@@ -125,6 +126,11 @@ impl Guard {
     }
 
     async fn run_scoped(&self, access: Access, request: Request, next: Next) -> Response {
+        if (self.port, access) == (Port::Http, Access::Query)
+            && let Some(watch) = progress::preferred(request.headers())
+        {
+            return progress::respond(&self.service, watch, Box::pin(next.run(request))).await;
+        }
         match self
             .service
             .scoped(access, Box::pin(next.run(request)))

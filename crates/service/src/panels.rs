@@ -143,7 +143,8 @@ impl Service {
         )?;
         let Selection { from_us, to_us, .. } = range.selection(String::new())?;
         let panels = std::mem::take(&mut request.panels);
-        let (service, shared) = (self.clone(), Arc::new((self.clone(), caller, request)));
+        let service = self.with_engine(self.engine.for_request());
+        let shared = Arc::new((service.clone(), caller, request));
         let run = move |(index, panel): (usize, Panel)| {
             let line = move |data, error| {
                 let mut line = to_json_within_limits(&PanelResult { index, data, error })?;

@@ -7,7 +7,7 @@ use tokio::sync::Semaphore;
 use tokio_util::task::AbortOnDropHandle;
 use watershed_access::{Access, Refusal};
 use watershed_memory::request::{self, Exceeded, Scope};
-use watershed_query::request_threads;
+use watershed_query::{Watch, request_threads};
 
 use crate::Service;
 
@@ -70,6 +70,22 @@ impl Service {
             }
             Err(Exceeded::Deadline(scope.deadline()).into())
         })
+    }
+
+    /// Like [`Service::scoped`], for a request that reads and whose client follows it.
+    pub fn watched<T: Send + 'static>(
+        &self,
+        watch: Watch,
+        work: BoxFuture<'static, T>,
+    ) -> BoxFuture<'static, Result<T, Refusal>> {
+        let service = self.clone();
+        let work = async move {
+            if watch.is_long {
+                service.allow_many_queries();
+            }
+            watch.enter(work).await
+        };
+        self.scoped(Access::Query, Box::pin(work))
     }
 
     /// Runs a step that may compile the regular expressions of one query, which can take a second.
