@@ -214,6 +214,7 @@ fn of_reports() -> Vec<Request> {
         Request::Get("/v1/policies".to_owned()),
         Request::Sql("SELECT event_type, service_name, sum(received_events), sum(stored_events) FROM usage(1831) GROUP BY 1, 2".to_owned()),
         Request::Get("/v1/persons?who=u".to_owned()),
+        Request::Get(format!("/v1/persons?{range}&total=false")),
         Request::Post(
             "/v1/search/sessions",
             json!({ "q": "actor_id:* http_path:*", "from": "2025-03-01", "to": "2025-03-04" }),

@@ -61,7 +61,7 @@ impl Source {
         };
         let shards = shards(&events);
         let events = session.read_table(Arc::new(events)).map_err(of)?;
-        let events = engine.with_computed(tenant, needs, events).await?;
+        let events = engine.with_computed(tenant, needs, events, None).await?;
         Ok(Self {
             session,
             events,
