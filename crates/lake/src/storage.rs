@@ -42,6 +42,7 @@ use object_store::{ObjectStore, ObjectStoreExt};
 use serde::{Deserialize, Serialize};
 
 pub use crate::cache::folder::DiskCache;
+pub use crate::format::encoding::SLICE_ROWS;
 pub use cloud::{BUCKET_SCHEMES, is_in_bucket};
 pub use places::{Guard, ObjectLocation};
 pub use s3::{Keys, S3};
@@ -174,7 +175,18 @@ impl Files {
     /// Sets the rows per row group of merged and rewritten files.
     #[must_use]
     pub fn with_row_group_rows(mut self, rows_max: usize) -> Self {
+        self = self.with_slice_rows(rows_max);
         self.layout.group_rows_max = rows_max.max(1);
+        self
+    }
+
+    /// Sets the rows of the longest slice of time that a merge aims at. A row group has at most eight times as many.
+    #[must_use]
+    pub fn with_slice_rows(mut self, rows_max: usize) -> Self {
+        self.layout.group_rows_max = self
+            .layout
+            .group_rows_max
+            .min(rows_max.saturating_mul(8).max(1));
         self.layout.slice_rows_min = (rows_max / 2).max(1);
         self
     }

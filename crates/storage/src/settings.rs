@@ -31,6 +31,7 @@ pub struct LakeSettings {
     pub buckets: S3,
     pub partitioning: Partitioning,
     pub coarsest_partition: Partitioning,
+    pub slice_rows: usize,
     pub encodings: Encodings,
     pub own_tables: Vec<TenantId>,
     pub cache_bytes: usize,

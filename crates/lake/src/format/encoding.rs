@@ -33,6 +33,9 @@ pub enum Encodings {
     Compatible,
 }
 
+/// The default for the rows of the longest slice of time.
+pub const SLICE_ROWS: usize = 1 << 17;
+
 /// The physical layout of new files.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Layout {
@@ -50,7 +53,7 @@ impl Default for Layout {
         Self {
             encodings: Encodings::default(),
             group_rows_max: usize::try_from(GROUP_ROWS_MAX).unwrap_or(usize::MAX),
-            slice_rows_min: 1 << 16,
+            slice_rows_min: SLICE_ROWS / 2,
             coarsest: Partitioning::Hour,
         }
     }

@@ -9,7 +9,7 @@ use watershed_schema::Column;
 use watershed_supervision::boxed;
 
 use crate::format::bloom::{self, BLOCK_BYTES, Wanted};
-use crate::{FileFilter, FileToRead, LakeError, Pinned};
+use crate::{FileFilter, FileToRead, Lake, LakeError, Pinned};
 
 /// Each value is a request for each row group.
 const PROBED_VALUES_MAX: usize = 8;
@@ -42,6 +42,14 @@ fn times_of(footer: &ParquetMetaData, group: usize) -> Option<(i64, i64)> {
             Some((*of.min_opt()?, *of.max_opt()?))
         }
         _ => None,
+    }
+}
+
+impl Lake {
+    /// The [`Pinned::slice_rows_max`] of its tables.
+    #[must_use]
+    pub fn slice_rows(&self) -> u64 {
+        2 * self.shared.files.layout().slice_rows_min as u64
     }
 }
 

@@ -45,6 +45,7 @@ impl Config {
                 buckets: self.lake.buckets()?,
                 partitioning: self.lake.partitioning()?,
                 coarsest_partition: self.lake.coarsest_partition()?,
+                slice_rows: self.lake.slice_rows,
                 encodings: self.lake.encodings,
                 own_tables: self.lake.own_tables()?,
                 cache_bytes: self.lake.cache.0,
