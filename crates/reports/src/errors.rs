@@ -180,7 +180,7 @@ impl Reader {
         fingerprint: &str,
     ) -> Result<Option<ErrorDetails>, QueryError> {
         check_fingerprint("fingerprint", fingerprint)?;
-        let sql = Statements::new(selection, marks)?;
+        let mut sql = Statements::new(selection, marks)?;
         let newest: Vec<Figure> = match is_earlier(fingerprint) {
             true => self.select(sql.newest(fingerprint, true)).await?,
             false => Vec::new(),
@@ -193,6 +193,22 @@ impl Reader {
         let Some(mut group) = self.groups(&sql, rows, false).await?.pop() else {
             return Ok(None);
         };
+        // The states have the times of the group, so a brief error costs only its slices.
+        let mut ends = [("min", selection.from_us), ("max", selection.to_us)];
+        for (aggregate, end_us) in &mut ends {
+            let statement = sql.extreme(
+                aggregate,
+                &[&group.fingerprint],
+                selection.from_us,
+                selection.to_us,
+            );
+            *end_us = self
+                .select::<Figure>(statement)
+                .await?
+                .pop()
+                .map_or(*end_us, |one| one.value);
+        }
+        sql.narrow(ends[0].1, ends[1].1);
         let persons: Vec<Value> = self.select(sql.persons(&group.fingerprint)).await?;
         group.persons = persons.first().map_or(Some(0), |row| row["total"].as_i64());
         Ok(Some(ErrorDetails {

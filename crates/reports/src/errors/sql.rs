@@ -202,6 +202,11 @@ impl<'a> Statements<'a> {
         })
     }
 
+    /// Seeks the exceptions only between these times. The other events of their traces may be outside.
+    pub(super) fn narrow(&mut self, from_us: i64, to_us: i64) {
+        self.selected = format!("{} AND {}", between(from_us, to_us), self.selected);
+    }
+
     /// The condition for the events of some groups.
     fn of_groups(&self, groups: &[&str]) -> String {
         let merged = self
