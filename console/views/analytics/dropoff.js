@@ -15,8 +15,8 @@ const KINDS = { error: "bad", slow: "warn" };
 
 /** @param {number} index of the step that was not reached @param {import("./scope.js").Scope} scope @param {AbortSignal} signal */
 export async function dropoff(index, scope, signal) {
-  const body = { funnel: await funnelRequest(scope), step: index + 1, limit: FEATURES_MAX };
-  const { left, continued, features, too_few } = await analyse("dropoff", body, signal);
+  const body = { funnel: await funnelRequest(scope), step: index + 1, limit: FEATURES_MAX, sample: true };
+  const { left, continued, features, too_few, share } = await analyse("dropoff", body, signal);
   return [
     heading(
       `Why did they drop out before ${eventLabel(readSteps()[index].name)}?`,
@@ -35,6 +35,7 @@ export async function dropoff(index, scope, signal) {
         "footer",
         "muted",
         too_few && `With fewer than 10 ${scope.actor.many} on one side, these are leads, not evidence. `,
+        share < 1 && `Except for errors and slow requests, counts are estimated from ${percent(share)} of them. `,
         "The strongest evidence is first. A difference need not be the cause.",
       ),
   ];

@@ -1,6 +1,6 @@
 /** @file Log messages by template. */
 import { json } from "../../lib/api.js";
-import { BLUE, count, plural, RED } from "../../lib/format.js";
+import { BLUE, count, percent, plural, RED } from "../../lib/format.js";
 import { bounds, currentRange } from "../../lib/time.js";
 import { param } from "../../lib/url.js";
 import { toggleButton } from "../../ui/controls.js";
@@ -14,9 +14,9 @@ import { template } from "./template.js";
 
 /** @param {AbortSignal} signal */
 export async function patterns(signal) {
-  const query = new URLSearchParams({ q: param("q"), ...bounds(currentRange()) });
-  /** @type {{ patterns: Row[], is_truncated: boolean }} */
-  const { patterns, is_truncated } = await json(`logs/patterns?${query}`, { signal });
+  const query = new URLSearchParams({ q: param("q"), sample: `${!param("exact")}`, ...bounds(currentRange()) });
+  /** @type {{ patterns: Row[], is_truncated: boolean, share: number }} */
+  const { patterns, is_truncated, share } = await json(`logs/patterns?${query}`, { signal });
   if (patterns.length === 0) return nothing("log lines", "is_log", signal);
   const fresh = patterns.filter(({ is_new }) => is_new);
   const lines = patterns.reduce((sum, pattern) => sum + pattern.count, 0);
@@ -25,6 +25,8 @@ export async function patterns(signal) {
     heading(
       `${plural(patterns.length, "pattern")} in ${plural(lines, "line")}`,
       is_truncated && muted("Rarer patterns are left out"),
+      share < 1 && muted(`From ${percent(share)} of the lines`),
+      (share < 1 || param("exact")) && toggleButton("exact", "Read all lines", signal),
       toggleButton("new", `Only new (${count(fresh.length)})`, signal),
     ),
     table(param("new") ? fresh : patterns, [

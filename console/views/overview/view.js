@@ -5,11 +5,11 @@ import { byOutcome } from "../../charts/time/columns.js";
 import { facets, json, sql } from "../../lib/api.js";
 import { ACTIVITY_SQL } from "../../lib/conditions.js";
 import { h } from "../../lib/dom.js";
-import { count, dateTime, RED } from "../../lib/format.js";
+import { count, dateTime, percent, RED } from "../../lib/format.js";
 import { bounds, currentRange, DAY, parseTime, rangeKey, rangeParams, setRange, stepOf } from "../../lib/time.js";
 import { link, navigate } from "../../lib/url.js";
 import { keepActions } from "../../ui/keep.js";
-import { empty, heading, levelLabel, stats, toolbar } from "../../ui/parts.js";
+import { empty, heading, levelLabel, muted, stats, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
@@ -52,7 +52,8 @@ export default function overview(page, signal) {
 }
 
 /** @param {string} path @param {AbortSignal} signal */
-const load = (path, signal) => json(`${path}?${new URLSearchParams(bounds(currentRange()))}`, { signal });
+const load = (path, signal, more = {}) =>
+  json(`${path}?${new URLSearchParams({ ...bounds(currentRange()), ...more })}`, { signal });
 
 /** @param {string} label @param {string} href */
 const more = (label, href) => h("a", { href }, label);
@@ -132,14 +133,15 @@ async function errors(signal) {
 
 /** @param {AbortSignal} signal */
 async function logs(signal) {
-  /** @type {{ patterns: Row[] }} */
-  const { patterns } = await load("logs/patterns", signal);
+  /** @type {{ patterns: Row[], share: number }} */
+  const { patterns, share } = await load("logs/patterns", signal, { sample: "true" });
   const weight = (/** @type {Row} */ { level, is_new }) =>
     2 * ["warn", "error", "fatal"].indexOf(level) + Number(is_new);
   return (
     patterns.length > 0 && [
       heading(
         "Log patterns, severe ones first",
+        share < 1 && muted(`From ${percent(share)} of the lines`),
         more(`All ${count(patterns.length)}`, link("logs", { tab: "patterns" })),
       ),
       table(patterns.toSorted((a, b) => weight(b) - weight(a)).slice(0, ROWS_MAX + 3), [

@@ -10,6 +10,7 @@ use watershed_schema::DAY_US;
 use watershed_schema::proto::{Largest, LargestResponse};
 use watershed_supervision::boxed;
 
+use crate::draw::scaled;
 use crate::exact::Exact;
 use crate::selection::between;
 use crate::{Reader, Selection};
@@ -45,37 +46,33 @@ impl Reader {
             to_us: now_us,
         };
         let range = between(day.from_us, day.to_us);
+        let points = format!("{range} AND event_type = 'metric'");
         let metrics = format!(
             "SELECT left(coalesce(metric_name, ''), {METRIC_CHARACTERS_MAX}) AS name, count(*) AS events, sum(coalesce(octet_length(attributes), 0) \
              + coalesce(octet_length(metric_buckets), 0) + 16) AS bytes FROM events \
-             WHERE {range} AND event_type = 'metric' GROUP BY 1 ORDER BY 3 DESC, 1 LIMIT {LISTED_MAX}"
+             WHERE {points} GROUP BY 1 ORDER BY 3 DESC, 1 LIMIT {LISTED_MAX}"
         );
+        let (attributes, of_events) = self.attribute_sizes(&range).await?;
+        let patterns = self.log_patterns(&day, true).await?;
+        let (sample, of_points) = self.for_sums(&points).await?;
+        let metrics = sample.select(metrics).await?.into_iter();
         Ok(LargestResponse {
-            attributes: first(self.attribute_sizes(&range).await?),
-            patterns: first(self.log_patterns(&day).await?.sizes()),
-            metrics: self
-                .select(metrics)
-                .await?
-                .into_iter()
-                .map(metric)
-                .collect(),
+            share: of_events.min(of_points).min(patterns.share),
+            attributes: first(attributes),
+            patterns: first(patterns.sizes()),
+            metrics: metrics.map(|sum| metric(sum, of_points)).collect(),
         })
     }
 
-    async fn attribute_sizes(&self, range: &str) -> Result<Vec<Largest>, QueryError> {
-        let all = self
-            .select::<Sum>(format!(
-                "SELECT count(*) AS events FROM events WHERE {range}"
-            ))
-            .await?;
-        let all = all.first().map_or(0, |sum| sum.events);
-        // Sequence numbers would follow the rhythm of the senders' batches, unless they are mixed.
+    /// Also returns the share of the events that was examined.
+    async fn attribute_sizes(&self, range: &str) -> Result<(Vec<Largest>, f64), QueryError> {
+        let drawn = self.draw(range, SAMPLED, true).await?;
         let sql = format!(
-            "SELECT {} FROM events WHERE {range} AND _seq % 1000003 * 618041 % 1000003 % {} = 0",
+            "SELECT {} FROM events WHERE {range} AND {}",
             COLUMNS.join(", "),
-            all.div_ceil(SAMPLED).clamp(1, 1_000_003),
+            drawn.thinning()
         );
-        let (mut batches, mut sampled) = (self.batches(&sql).await?, 0);
+        let (mut batches, mut sampled) = (drawn.reader.batches(&sql).await?, 0_u64);
         let mut sizes = BTreeMap::<String, [u64; 2]>::new();
         while let Some(batch) = futures::TryStreamExt::try_next(&mut batches).await? {
             sampled += batch.num_rows() as u64;
@@ -88,26 +85,22 @@ impl Reader {
                 }
             }
         }
-        let scaled = |part: u64| {
-            (u128::from(part) * u128::from(all) / u128::from(sampled.max(1)))
-                .try_into()
-                .unwrap_or(u64::MAX)
-        };
+        let share = (sampled.max(1) as f64 / drawn.events as f64).min(1.0);
         let largest = |(name, [events, bytes]): (&String, &[u64; 2])| Largest {
             search: watershed_panels::term(name, None)
                 .trim_start_matches('-')
                 .to_owned(),
             name: name.clone(),
-            events: scaled(*events),
-            bytes: scaled(*bytes),
+            events: scaled(*events, share),
+            bytes: scaled(*bytes, share),
             is_removable: is_removable(name, &sizes),
             is_partial: false,
         };
-        Ok(sizes.iter().map(largest).collect())
+        Ok((sizes.iter().map(largest).collect(), share))
     }
 }
 
-fn metric(sum: Sum) -> Largest {
+fn metric(sum: Sum, share: f64) -> Largest {
     let mut exact = Exact::default();
     exact.one_of("event_type", ["metric"], 1);
     let is_whole = sum.name.chars().count() < METRIC_CHARACTERS_MAX;
@@ -115,8 +108,8 @@ fn metric(sum: Sum) -> Largest {
     let (search, is_partial) = exact.finish();
     Largest {
         name: sum.name,
-        events: sum.events,
-        bytes: sum.bytes,
+        events: scaled(sum.events, share),
+        bytes: scaled(sum.bytes, share),
         search,
         is_partial,
         is_removable: false,

@@ -4,18 +4,19 @@ mod descendants;
 mod rank;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use watershed_panels::Labels;
 use watershed_query::{QueryError, search_condition, search_terms};
 use watershed_schema::{Column, Kind};
 use watershed_supervision::boxed;
 
+use crate::sample::Sample;
 use crate::selection::Selection;
 use crate::{Reader, whole};
+use descendants::Tops;
 pub use rank::{Difference, Share};
 
 const SAMPLE_EVENTS: u64 = 1_000;
-const PRIME: u64 = 2_147_483_647;
 /// Below this score, a field is alike.
 const SCORE_MIN: f64 = 0.01;
 
@@ -26,6 +27,8 @@ pub struct Outliers {
     pub total: u64,
     /// Those that are selected. With none or all of them, nothing is compared.
     pub selected: u64,
+    /// Whether one of these numbers is from a sample.
+    pub is_estimate: bool,
     /// The events that were compared: about 1 000 of each side.
     pub sampled: usize,
     /// Whether a limit left out fields or values.
@@ -36,12 +39,6 @@ pub struct Outliers {
     pub alike: Vec<String>,
 }
 
-#[derive(Default, Deserialize)]
-struct Sizes {
-    total: u64,
-    selected: u64,
-}
-
 impl Reader {
     /// Compares the events of a selection that match the search `chosen` with its other events.
     #[boxed]
@@ -49,29 +46,34 @@ impl Reader {
         &self,
         selection: &Selection,
         chosen: &str,
+        may_estimate: bool,
     ) -> Result<Outliers, QueryError> {
         let all = selection.condition(selection.from_us);
         let is_chosen = search_condition(chosen, &Labels::new())?;
-        let sql = format!(
-            "SELECT count(*) AS total, count(*) FILTER (WHERE {is_chosen}) AS selected FROM events WHERE {all}"
-        );
-        let Sizes { total, selected } = self.select(sql).await?.pop().unwrap_or_default();
+        let sides = ["", " IS NOT TRUE"].map(|test| format!("{all} AND ({is_chosen}){test}"));
+        let inside = self.draw(&sides[0], SAMPLE_EVENTS, may_estimate).await?;
+        let outside = self.draw(&sides[1], SAMPLE_EVENTS, may_estimate).await?;
         let mut outliers = Outliers {
-            total,
-            selected,
+            total: inside.events + outside.events,
+            selected: inside.events,
+            is_estimate: inside.is_estimate || outside.is_estimate,
             ..Outliers::default()
         };
-        if selected == 0 || selected == total {
+        if inside.events == 0 || outside.events == 0 {
             return Ok(outliers);
         }
-        // A hash of the position, so that a link gives the same result again.
-        let sides = [("TRUE", selected), ("NOT TRUE", total - selected)].map(|(side, events)| {
-            let threshold = (PRIME * SAMPLE_EVENTS).div_ceil(events);
-            format!("{all} AND ({is_chosen}) IS {side} AND _seq % {PRIME} * 1327217885 % {PRIME} < {threshold}")
-        });
-        let [inside, outside] =
-            (sides.each_ref()).map(|side| [format!("{side} LIMIT {}", 2 * SAMPLE_EVENTS)]);
-        let own = [self.sample(&inside).await?, self.sample(&outside).await?];
+        let (mut own, mut tops) = ([Sample::new(self), Sample::new(self)], Tops::default());
+        for (side, drawn) in [(0, &inside), (1, &outside)] {
+            let rest = format!(
+                "{} AND {} LIMIT {}",
+                sides[side],
+                drawn.thinning(),
+                2 * SAMPLE_EVENTS
+            );
+            own[side]
+                .read(&drawn.reader, &rest, &mut |batch| tops.add(batch, side))
+                .await?;
+        }
         // The fields that select the events differ by construction.
         let given = search_terms(chosen, &Labels::new())?;
         let is_compared = |field: &str| {
@@ -87,7 +89,8 @@ impl Reader {
         );
         if own[0].fields.contains_key(Column::SpanId.name()) {
             let times = whole::around(selection.from_us, selection.to_us);
-            let (below, present) = Box::pin(self.descendants(&sides, &times)).await?;
+            let only_near = inside.share.min(outside.share) < 1.0;
+            let (below, present) = Box::pin(self.descendants(&tops, &times, only_near)).await?;
             let more = rank::all(&below, Some(&present), |_| true).into_iter();
             ranked.extend(more.filter(|one| one.score >= SCORE_MIN));
             is_partial |= below.iter().any(|it| it.is_partial);

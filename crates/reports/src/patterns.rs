@@ -6,12 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_grouping::Pattern;
-use watershed_query::QueryError;
+use watershed_query::{QueryError, Subset};
 use watershed_schema::conventions::LEVELS;
 use watershed_schema::proto::Largest;
 use watershed_supervision::boxed;
 
 use crate::Reader;
+use crate::draw::scaled;
 use crate::exact::Exact;
 use crate::selection::{Axis, MICROS, Selection, list, time, trend};
 
@@ -25,6 +26,10 @@ const RULE_TEMPLATES_MAX: usize = 60;
 /// Longer names of services and levels are cut, and no rule names them.
 const NAME_CHARACTERS_MAX: usize = 512;
 const SEARCH_WORDS_MAX: usize = 16;
+/// With fewer lines in a sample, a pattern may be absent from the previous range by chance.
+const NEW_LINES_MIN: u64 = 10;
+/// These lines have a sample of their own, so that the others do not hide them.
+const IS_SEVERE: &str = "log_level IN ('error', 'fatal')";
 
 /// The most frequent patterns of a selection.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -35,6 +40,8 @@ pub struct LogPatterns {
     patterns: Vec<LogPattern>,
     /// Whether rare messages were left out. A pattern can then be marked as new although it is not.
     is_truncated: bool,
+    /// The share of the lines that was read. Counts are scaled up from it.
+    pub(crate) share: f64,
 }
 
 /// The messages that one statement in a program wrote.
@@ -46,7 +53,7 @@ struct LogPattern {
     count: u64,
     /// The lines in the preceding range of the same length.
     previous_count: u64,
-    /// Whether `previous_count` is 0.
+    /// Whether `previous_count` is 0, unless a sample has too few lines to tell.
     is_new: bool,
     /// The highest level.
     level: Option<&'static str>,
@@ -79,6 +86,21 @@ struct Row {
     services: Vec<Option<String>>,
     last_us: i64,
     trend: Vec<u64>,
+    /// Whether a sample has too few of its lines to tell that it is new.
+    #[serde(skip)]
+    is_scarce: bool,
+}
+
+impl Row {
+    fn add(&mut self, other: Self) {
+        self.count += other.count;
+        self.previous_count += other.previous_count;
+        self.levels.extend(other.levels);
+        self.services.extend(other.services);
+        self.last_us = self.last_us.max(other.last_us);
+        self.is_scarce &= other.is_scarce;
+        (self.trend.iter_mut().zip(other.trend)).for_each(|(sum, more)| *sum += more);
+    }
 }
 
 #[derive(Deserialize)]
@@ -105,8 +127,27 @@ impl LogPatterns {
 impl Reader {
     /// Lists the patterns, and compares them with the preceding range of the same length.
     #[boxed]
-    pub async fn log_patterns(&self, selection: &Selection) -> Result<LogPatterns, QueryError> {
-        let mut rows: Vec<Row> = self.select(statement(selection)).await?;
+    pub async fn log_patterns(
+        &self,
+        selection: &Selection,
+        may_sample: bool,
+    ) -> Result<LogPatterns, QueryError> {
+        let both_ranges = selection.condition(2 * selection.from_us - selection.to_us);
+        let lines = format!("{both_ranges} AND log_template(log_message) IS NOT NULL");
+        let (sample, share) = if may_sample {
+            self.for_sums(&lines).await?
+        } else {
+            (self.clone(), 1.0)
+        };
+        let mut rows = if share < 1.0 {
+            let [severe, others] =
+                ["", " IS NOT TRUE"].map(|test| format!("({IS_SEVERE}){test} AND {lines}"));
+            let (own, own_share) = self.for_sums(&severe).await?;
+            let severe = own.templates(selection, &severe, own_share).await?;
+            merged(severe, sample.templates(selection, &others, share).await?)
+        } else {
+            self.templates(selection, &lines, share).await?
+        };
         let has_more = rows.len() > TEMPLATES_MAX;
         rows.truncate(TEMPLATES_MAX);
         let mut patterns = watershed_memory::request::compute(|| {
@@ -122,7 +163,25 @@ impl Reader {
             axis: selection.axis(),
             patterns,
             is_truncated,
+            share,
         })
+    }
+
+    async fn templates(
+        &self,
+        selection: &Selection,
+        lines: &str,
+        share: f64,
+    ) -> Result<Vec<Row>, QueryError> {
+        let mut rows: Vec<Row> = self.select(statement(selection, lines)).await?;
+        for row in &mut rows {
+            row.is_scarce = share < 1.0 && row.count < NEW_LINES_MIN;
+            for count in row.trend.iter_mut().chain([&mut row.previous_count]) {
+                *count = scaled(*count, share);
+            }
+            row.count = row.trend.iter().sum();
+        }
+        Ok(rows)
     }
 
     /// Replaces each example, which is a template, by its last line.
@@ -143,7 +202,10 @@ impl Reader {
             selection.condition(from_us),
             list(times.iter().map(String::as_str)),
         );
-        let found = self.select::<Example>(sql).await?.into_iter();
+        let near = self.within(Subset::Times(
+            patterns.iter().map(|pattern| pattern.last_us).collect(),
+        ));
+        let found = near.select::<Example>(sql).await?.into_iter();
         let mut found = BTreeMap::from_iter(found.map(|row| (row.template, row.example)));
         for pattern in patterns {
             // The template stays if the line has just been deleted, or is one of too many at its time.
@@ -159,8 +221,21 @@ impl Reader {
     }
 }
 
-fn statement(selection: &Selection) -> String {
-    let condition = selection.condition(2 * selection.from_us - selection.to_us);
+/// One row for each template, in the order of [`statement`].
+fn merged(some: Vec<Row>, others: Vec<Row>) -> Vec<Row> {
+    let mut all = BTreeMap::<String, Row>::new();
+    for mut row in some.into_iter().chain(others) {
+        if let Some(known) = all.remove(&row.template) {
+            row.add(known);
+        }
+        all.insert(row.template.clone(), row);
+    }
+    let mut all = Vec::from_iter(all.into_values());
+    all.sort_by_key(|row| Reverse((row.count, row.previous_count)));
+    all
+}
+
+fn statement(selection: &Selection, lines: &str) -> String {
     let bucket = selection.bucket(MICROS);
     // One more than a rule takes shows that there are more.
     let names = |column: &str, count_max: usize| {
@@ -180,7 +255,7 @@ fn statement(selection: &Selection) -> String {
          FROM (
            SELECT log_template(log_message) AS template, service_name, log_level, {bucket} AS bucket,
              count(*) AS n, max({MICROS}) AS last_us
-           FROM events WHERE {condition} AND log_template(log_message) IS NOT NULL GROUP BY 1, 2, 3, 4)
+           FROM events WHERE {lines} GROUP BY 1, 2, 3, 4)
          GROUP BY 1 ORDER BY 2 DESC, 3 DESC, 1 LIMIT {}",
         trend(),
         TEMPLATES_MAX + 1
@@ -205,7 +280,7 @@ fn summary(pattern: Pattern, rows: &[Row]) -> Option<LogPattern> {
     Some(LogPattern {
         count: members().map(|row| row.count).sum(),
         previous_count,
-        is_new: previous_count == 0,
+        is_new: previous_count == 0 && members().any(|row| !row.is_scarce),
         level: LEVELS.into_iter().rfind(is_used).map(|names| names[0]),
         services: named.take(SERVICES_MAX).cloned().collect(),
         trend: buckets

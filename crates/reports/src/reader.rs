@@ -9,6 +9,7 @@ use watershed_query::{Engine, QueryError, batch_bytes};
 use watershed_schema::TenantId;
 
 /// The reports of a tenant. Its creator has checked that the caller may read them.
+#[derive(Clone)]
 pub struct Reader {
     pub(crate) engine: Engine,
     tenant: TenantId,

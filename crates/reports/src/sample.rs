@@ -42,19 +42,9 @@ impl Reader {
     /// The events that each of these texts selects after `WHERE`.
     #[boxed]
     pub async fn sample(&self, selections: &[String]) -> Result<Sample, QueryError> {
-        let (mut sample, names) = (Sample::new(self), names(columns()));
+        let mut sample = Sample::new(self);
         for rest in selections {
-            let mut batches = self
-                .batches(&format!("SELECT {names} FROM events WHERE {rest}"))
-                .await?;
-            while let Some(batch) = batches.try_next().await? {
-                sample.events += batch.num_rows();
-                let add = || each_value(&batch, |_, field, value| sample.add(field, value));
-                let is_whole =
-                    watershed_memory::request::compute(add).map_err(QueryError::internal)?;
-                sample.is_partial |= !is_whole;
-                sample.reserve()?;
-            }
+            sample.read(self, rest, &mut |_| Ok(())).await?;
         }
         Ok(sample)
     }
@@ -70,6 +60,26 @@ impl Sample {
             bytes: 0,
             memory: reader.engine.memory().empty(Purpose::Query),
         }
+    }
+
+    /// Adds the events that a text selects after `WHERE`, and shows them to `also`.
+    pub(crate) async fn read(
+        &mut self,
+        reader: &Reader,
+        rest: &str,
+        also: &mut (dyn FnMut(&RecordBatch) -> Result<(), ArrowError> + Send),
+    ) -> Result<(), QueryError> {
+        let sql = format!("SELECT {} FROM events WHERE {rest}", names(columns()));
+        let mut batches = reader.batches(&sql).await?;
+        while let Some(batch) = batches.try_next().await? {
+            self.events += batch.num_rows();
+            also(&batch).map_err(QueryError::internal)?;
+            let add = || each_value(&batch, |_, field, value| self.add(field, value));
+            let is_whole = watershed_memory::request::compute(add).map_err(QueryError::internal)?;
+            self.is_partial |= !is_whole;
+            self.reserve()?;
+        }
+        Ok(())
     }
 
     pub(crate) fn reserve(&mut self) -> Result<(), QueryError> {

@@ -8,8 +8,8 @@ use watershed_supervision::boxed;
 
 use crate::failure::Failures;
 use crate::{
-    FacetsRequest, FacetsResponse, LogPatterns, Outliers, Persons, Selection, Service,
-    SessionSummary, WebVitals,
+    FacetsRequest, FacetsResponse, LogPatterns, Outliers, Persons, PersonsWanted, Selection,
+    Service, SessionSummary, WebVitals,
 };
 
 impl Service {
@@ -44,9 +44,10 @@ impl Service {
         &self,
         caller: &Caller,
         selection: &Selection,
+        may_sample: bool,
     ) -> Result<LogPatterns, Refusal> {
         self.report(caller, |reader| async move {
-            reader.log_patterns(selection).await
+            reader.log_patterns(selection, may_sample).await
         })
         .await
     }
@@ -68,9 +69,10 @@ impl Service {
         caller: &Caller,
         selection: &Selection,
         chosen: &str,
+        may_estimate: bool,
     ) -> Result<Outliers, Refusal> {
         self.report(caller, |reader| async move {
-            reader.outliers(selection, chosen).await
+            reader.outliers(selection, chosen, may_estimate).await
         })
         .await
     }
@@ -96,10 +98,10 @@ impl Service {
         &self,
         caller: &Caller,
         selection: &Selection,
-        who: &str,
+        wanted: &PersonsWanted,
     ) -> Result<Persons, Refusal> {
         self.report(caller, |reader| async move {
-            reader.persons(selection, who).await
+            reader.persons(selection, wanted).await
         })
         .await
     }

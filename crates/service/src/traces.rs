@@ -11,7 +11,7 @@ use watershed_reports::whole;
 use watershed_schema::Column;
 use watershed_supervision::boxed;
 use watershed_traces::list::{Listing, Sort};
-use watershed_traces::map::{Map, Sample};
+use watershed_traces::map::Map;
 use watershed_traces::{Scope, tree};
 
 use crate::{Service, TimeRange};
@@ -51,10 +51,13 @@ impl Service {
         scope: Scope,
         encode: impl FnOnce(Map) -> Result<Vec<u8>, Refusal> + Send + 'static,
     ) -> Result<Bytes, Refusal> {
-        let mut reading = Reading::new(self, caller);
-        let sample = Sample::of(&reading.table(Some(Sample::count_sql(&scope))).await?);
-        let spans = reading.table(Some(sample.sql(&scope))).await?;
-        reading.respond(move || encode(sample.map(&spans)))
+        let map = self
+            .report(
+                caller,
+                |reader| async move { reader.service_map(scope).await },
+            )
+            .await?;
+        Reading::new(self, caller).respond(move || encode(map))
     }
 
     /// The newest or slowest traces, as JSON. If `is_whole`, different events may meet the terms of the search.

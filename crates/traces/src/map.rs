@@ -8,8 +8,8 @@ use serde::Serialize;
 use crate::parents::Spans;
 use crate::{Event, Kind, Scope, Table};
 
-/// Above this number of spans, whole traces are sampled by the end of their id.
-const SPANS_MAX: i64 = 100_000;
+/// Above this number of spans, traces are sampled.
+pub const SPANS_MAX: u64 = 100_000;
 const ID_ENDINGS: i64 = 0x1_0000;
 const CALLS_MAX: usize = 500;
 
@@ -61,7 +61,21 @@ pub struct Map {
 /// The traces that the map is computed from.
 #[derive(Clone, Copy)]
 pub struct Sample {
+    /// The share of the spans that the statement sees.
+    seen: f64,
+    /// Of those, it keeps whole traces by the end of their id.
     endings: i64,
+}
+
+/// A span that has called one of the sample, and is not in it.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Caller {
+    /// The service that has consumed its message. That may be much later.
+    pub consumer: Option<String>,
+    pub trace_id: String,
+    pub span_id: String,
+    /// The start of the span that it has called.
+    pub called_us: i64,
 }
 
 impl Sample {
@@ -81,9 +95,53 @@ impl Sample {
             .rows()
             .find_map(|row| row.int("spans"))
             .unwrap_or_default();
-        Self {
-            endings: (SPANS_MAX * ID_ENDINGS / spans.max(1)).clamp(1, ID_ENDINGS),
+        Self::new(1.0, SPANS_MAX as f64 / spans as f64)
+    }
+
+    /// Keeps a part of the share that is `seen`.
+    #[must_use]
+    pub fn new(seen: f64, kept: f64) -> Self {
+        #[expect(clippy::cast_possible_truncation, reason = "the cast saturates")]
+        let endings = ((kept * ID_ENDINGS as f64) as i64).clamp(1, ID_ENDINGS);
+        Self { seen, endings }
+    }
+
+    /// The statement for callers, each of which represents `weight` of those that are missing.
+    #[must_use]
+    pub fn callers_sql(scope: &Scope, weight: f64) -> String {
+        let (columns, condition) = (Event::COLUMNS, scope.condition());
+        format!(
+            "SELECT span_id, {columns}, CAST({weight} AS DOUBLE) AS caller_weight FROM events WHERE {condition} LIMIT {}",
+            10 * SPANS_MAX
+        )
+    }
+
+    /// Up to [`SPANS_MAX`] callers that a table lacks, in order.
+    #[must_use]
+    pub fn missing_callers(table: &Table) -> Vec<Caller> {
+        let (events, mut missing) = (Event::all(table), Vec::new());
+        let spans = Spans::of(&events);
+        for (span, _) in events
+            .iter()
+            .zip(table.rows())
+            .filter(|(_, row)| row.is("is_sampled"))
+        {
+            let consumer = span.service.filter(|_| span.kind == Kind::Consumer);
+            let links = consumer.map(|_| span.links()).unwrap_or_default();
+            let linked = links.iter().map(|link| (&*link.trace_id, &*link.span_id));
+            let parent = span.parent_id.filter(|_| spans.parent(span).is_none());
+            let all = linked.filter(|(trace, id)| spans.linked(trace, id).is_none());
+            for (trace_id, span_id) in all.chain(parent.map(|id| (span.trace_id, id))) {
+                missing.extend(((missing.len() as u64) < SPANS_MAX).then(|| Caller {
+                    consumer: consumer.map(str::to_owned),
+                    trace_id: trace_id.to_owned(),
+                    span_id: span_id.to_owned(),
+                    called_us: span.start_us,
+                }));
+            }
         }
+        missing.sort();
+        missing
     }
 
     /// The last ending of an id in the sample, unless all traces are in it.
@@ -119,7 +177,7 @@ impl Sample {
     /// The share of the stored traces that is in the sample.
     #[must_use]
     pub fn share(self) -> f64 {
-        self.endings as f64 / ID_ENDINGS as f64
+        self.seen * self.endings as f64 / ID_ENDINGS as f64
     }
 
     /// Calls `take` with each call in the result of [`Sample::sql`].
@@ -127,6 +185,7 @@ impl Sample {
         let events = Event::all(table);
         let spans = Spans::of(&events);
         let hosts = outside_hosts(table, &events, &spans);
+        let weights = Vec::from_iter(table.rows().map(|row| row.float("caller_weight")));
         for ((span, row), host) in events.iter().zip(table.rows()).zip(hosts) {
             let Some(service) = span.service else {
                 continue;
@@ -144,22 +203,22 @@ impl Sample {
             } else {
                 Via::Request
             };
-            let callers = callers.into_iter().map(|at| &events[at]);
-            let calls = callers.filter_map(|caller| {
+            let calls = callers.into_iter().filter_map(|at| {
+                let caller = &events[at];
                 let from = caller.service.filter(|from| *from != service)?;
-                Some((caller, from, service, via))
+                Some((caller, from, service, via, weights[at].unwrap_or(1.0)))
             });
             let database = row.text("db_system").filter(|_| is_sampled);
-            let database = database.map(|system| (span, service, system, Via::Database));
+            let database = database.map(|system| (span, service, system, Via::Database, 1.0));
             let host = host.filter(|_| is_sampled);
-            let host = host.map(|host| (span, service, host, Via::Host));
+            let host = host.map(|host| (span, service, host, Via::Host, 1.0));
             let weight = row.float("sample_weight").unwrap_or(1.0) / self.share();
-            for (caller, from, to, via) in calls.chain(database).chain(host) {
+            for (caller, from, to, via, callers) in calls.chain(database).chain(host) {
                 take(Call {
                     from,
                     to,
                     via,
-                    weight,
+                    weight: weight * callers,
                     caller,
                     callee: span,
                 });

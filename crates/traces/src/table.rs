@@ -6,6 +6,9 @@ use arrow::datatypes::{DataType, Float64Type, Int64Type};
 
 use crate::Error;
 
+/// The memory for what is made of a row, besides copies of its values.
+const ROW_BYTES: usize = 400;
+
 /// The result of a statement.
 #[derive(Default)]
 pub struct Table {
@@ -27,6 +30,15 @@ impl Table {
     pub fn new(batches: impl IntoIterator<Item = RecordBatch>) -> Result<Self, Error> {
         let batches: Result<_, _> = batches.into_iter().map(|batch| plain(&batch)).collect();
         Ok(Self { batches: batches? })
+    }
+
+    /// The memory to reserve for a batch. It can be a slice of a buffer, so only its own part counts, with a copy.
+    #[must_use]
+    pub fn bytes_for(batch: &RecordBatch) -> usize {
+        let columns = batch.columns().iter();
+        let bytes =
+            columns.map(|values| values.to_data().get_slice_memory_size().unwrap_or_default());
+        2 * bytes.sum::<usize>() + batch.num_rows() * ROW_BYTES
     }
 
     /// The number of rows.

@@ -18,7 +18,9 @@ use watershed_schema::arrow::schema_of;
 use watershed_schema::{Column, TenantId};
 use watershed_supervision::boxed;
 
+use super::lake::tenant_file::TenantFile;
 use super::predicates::Predicates;
+use super::subset::Subset;
 use super::{hot, lake};
 use crate::hot::TIER;
 use crate::{HotRange, HotTier, Progress};
@@ -44,6 +46,8 @@ pub struct Events {
     pub files: Option<Vec<Vec<FileToRead>>>,
     /// Whether the range of a panel or a rule does not apply, as for links and the table `persons`.
     pub is_of_all_time: bool,
+    /// Does not apply to the events of all time.
+    pub subset: Option<Arc<Subset>>,
     schema: SchemaRef,
 }
 
@@ -93,7 +97,24 @@ impl Events {
             None => self.select(predicates).await.map_err(external)?,
         };
         let (files, mut parts) = (selected.files.take().unwrap_or_default(), Vec::new());
-        for (pinned, files) in selected.tables().iter().zip(files) {
+        let mut predicates = predicates.clone();
+        if let Some(subset) = self.subset.as_ref().filter(|_| !self.is_of_all_time) {
+            let mut all = Vec::new();
+            for (pinned, files) in selected.tables().iter().zip(&files) {
+                all.extend(
+                    files
+                        .iter()
+                        .map(|file| TenantFile::new(pinned, file.clone())),
+                );
+            }
+            let chosen = lake::choose::rows(subset, all, &self.tenant, &predicates).await;
+            predicates.chosen = chosen.map_err(external)?.map(Arc::new);
+        }
+        let predicates = &predicates;
+        for (pinned, mut files) in selected.tables().iter().zip(files) {
+            if let Some(chosen) = &predicates.chosen {
+                files.retain(|file| chosen.files.contains_key(&file.path));
+            }
             let scan = lake::Scan {
                 pinned,
                 tenant: &self.tenant,
@@ -127,6 +148,7 @@ impl Events {
             progress: Progress::default(),
             files: None,
             is_of_all_time: false,
+            subset: None,
             schema: full_schema(),
         }
     }

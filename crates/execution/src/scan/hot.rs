@@ -57,6 +57,7 @@ impl Scan<'_> {
             shard: range.shard,
             request: request(self.tenant, self.predicates, range),
             ids: Ids::of(self.predicates),
+            chosen: self.predicates.chosen.clone(),
             schema: Arc::clone(self.schema),
             progress: self.progress.clone(),
         }

@@ -4,9 +4,11 @@
 
 mod adapter;
 pub(crate) mod buckets;
+pub(super) mod choose;
 pub mod conditions;
 mod counts;
 pub(crate) mod derived;
+pub mod durations;
 mod files;
 pub mod portable;
 mod read_ahead;
@@ -202,6 +204,7 @@ impl Scan<'_> {
             pinned: self.pinned.clone(),
             progress: self.progress.clone(),
             filter: file_filter(self.tenant, self.predicates),
+            chosen: self.predicates.chosen.clone(),
         };
         let mut source = ParquetSource::new(Arc::clone(all))
             .with_pushdown_filters(true)

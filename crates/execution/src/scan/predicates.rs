@@ -2,10 +2,14 @@
 //!
 //! A short `IN (…)` reaches a scan as `OR`. Both are understood, or a funnel would open every batch.
 
+use std::sync::Arc;
+
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator, expr::InList};
 use watershed_lake::FileFilter;
 use watershed_schema::{Column, EventType, actor_hash, key_hash, name_hash};
+
+use super::subset::Chosen;
 
 /// Necessary conditions of a query's rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -22,6 +26,8 @@ pub struct Predicates {
     pub ids: Vec<(Column, Vec<String>)>,
     /// One of these is the `person_id`.
     pub persons: Vec<String>,
+    /// The only rows that are read. Nothing above the scan checks this.
+    pub chosen: Option<Arc<Chosen>>,
 }
 
 /// The name that [`column`] gives to the person of an event.
@@ -70,9 +76,15 @@ impl Predicates {
                     }
                 }
             }
-            Expr::IsNotNull(tested) => self
-                .not_null
-                .extend(column(tested).and_then(Column::from_name)),
+            Expr::IsNotNull(tested) => {
+                let name = match &**tested {
+                    Expr::ScalarFunction(call) if call.name() == "log_template" => {
+                        call.args.first().and_then(column)
+                    }
+                    other => column(other),
+                };
+                self.not_null.extend(name.and_then(Column::from_name));
+            }
             Expr::InList(InList {
                 expr,
                 list,

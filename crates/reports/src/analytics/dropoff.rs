@@ -21,6 +21,8 @@ use subjects::{Scans, Subjects};
 
 /// With fewer actors on a side, a response says that it is no evidence.
 const ACTORS_MIN: usize = 10;
+/// A sample has as many actors of each side as this fraction of a slice has rows.
+const SAMPLE_FRACTION: u64 = 8;
 
 #[derive(Debug)]
 pub(super) struct Dropoff {
@@ -28,6 +30,7 @@ pub(super) struct Dropoff {
     funnel: Funnel,
     needs: Needs,
     limit: usize,
+    may_sample: bool,
 }
 
 impl Dropoff {
@@ -57,6 +60,7 @@ impl Dropoff {
             funnel,
             needs,
             limit: count_or("limit", request.limit, 20, LISTED_MAX)?,
+            may_sample: request.sample,
         })
     }
 
@@ -83,9 +87,14 @@ impl Dropoff {
     ) -> Result<proto::DropoffResponse, QueryError> {
         let source = Source::pin(engine, tenant, &self.needs).await?;
         let mut scans = Scans::new(&source);
-        let (subjects, [events, hot]) = Box::pin(Subjects::of(&self.funnel, &mut scans)).await?;
+        let (mut subjects, [events, hot]) =
+            Box::pin(Subjects::of(&self.funnel, &mut scans)).await?;
         let mut features = Features::default();
         let [left, continued] = subjects.sizes();
+        let sampled = match self.may_sample {
+            true => subjects.sample(engine.slice_rows().div_ceil(SAMPLE_FRACTION)),
+            false => [left, continued],
+        };
         if left > 0 {
             Box::pin(known::add(
                 &self.funnel,
@@ -97,9 +106,10 @@ impl Dropoff {
             Box::pin(met::add(&self.funnel, &subjects, &mut scans, &mut features)).await?;
         }
         Ok(proto::DropoffResponse {
+            share: (sampled[0] + sampled[1]).max(1) as f64 / (left + continued).max(1) as f64,
             left: left as u64,
             continued: continued as u64,
-            features: features.ranked([left, continued], self.limit),
+            features: features.ranked([left, continued], sampled, self.limit),
             too_few: left.min(continued) < ACTORS_MIN,
             coverage: Some(source.coverage(&self.funnel.range, now_us, events, hot)),
         })

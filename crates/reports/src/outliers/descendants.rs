@@ -4,18 +4,19 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use arrow::array::{Array as _, AsArray as _, RecordBatch};
 use arrow::compute::cast;
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, Int64Type};
 use arrow::error::ArrowError;
 use futures::TryStreamExt as _;
 use watershed_memory::{Purpose, request};
-use watershed_query::QueryError;
+use watershed_query::{QueryError, Subset, TracePart};
 use watershed_schema::Column;
 
 use super::rank::Present;
 use crate::Reader;
+use crate::draw::{NEAR_US, SKEW_US};
 use crate::sample::{Sample, each_value, names};
 
-/// Beyond it, the traces with the highest ids are left out, which are a random part.
+/// Beyond it, traces are left out by the end of their id, which is random.
 const SPANS_MAX: usize = 20_000;
 /// The nearest descendants of one span that count.
 const DESCENDANTS_MAX: usize = 200;
@@ -41,27 +42,70 @@ struct Span {
     values: Vec<(String, String)>,
 }
 
+/// The sampled spans by their trace and id, each with its side and its start.
+#[derive(Default)]
+pub(super) struct Tops(BTreeMap<[String; 2], (usize, i64)>);
+
+impl Tops {
+    pub(super) fn add(&mut self, batch: &RecordBatch, side: usize) -> Result<(), ArrowError> {
+        let column =
+            |column: Column, to| cast(batch.column(batch.schema().index_of(column.name())?), to);
+        let [kinds, traces, ids] = [Column::EventType, Column::TraceId, Column::SpanId]
+            .map(|one| column(one, &DataType::Utf8));
+        let (texts, times) = (
+            [kinds?, traces?, ids?],
+            column(Column::Timestamp, &DataType::Int64)?,
+        );
+        for (row, start_us) in times
+            .as_primitive::<Int64Type>()
+            .values()
+            .iter()
+            .enumerate()
+        {
+            let texts = (texts.each_ref())
+                .map(|all| all.is_valid(row).then(|| all.as_string::<i32>().value(row)));
+            if let [Some("trace"), Some(trace), Some(id)] = texts {
+                self.0
+                    .insert([trace, id].map(str::to_owned), (side, *start_us));
+            }
+        }
+        Ok(())
+    }
+
+    fn traces(&self, only_near: bool) -> Subset {
+        let [before_us, after_us] = if only_near {
+            [SKEW_US, NEAR_US]
+        } else {
+            [i64::MAX / 4; 2]
+        };
+        let all = self.0.iter().map(|([trace, _], (_, start_us))| TracePart {
+            id: trace.clone(),
+            from_us: start_us.saturating_sub(before_us),
+            to_us: start_us.saturating_add(after_us),
+        });
+        Subset::Traces(all.collect())
+    }
+}
+
 impl Reader {
-    /// For the spans of each of two conditions, the number that has a descendant with each value.
+    /// For the spans of each side, the number that has a descendant with each value.
     pub(super) async fn descendants(
         &self,
-        [inside, outside]: &[String; 2],
+        tops: &Tops,
         times: &str,
+        only_near: bool,
     ) -> Result<([Sample; 2], Present), QueryError> {
-        // The left side of a join is held in memory, and with `IN` that would be all spans.
         let sql = format!(
-            "SELECT trace_id AS _trace, span_id AS _span, parent_id AS _parent,
-               CASE WHEN {inside} THEN '0' WHEN {outside} THEN '1' END AS _side, {},
+            "SELECT trace_id AS _trace, span_id AS _span, parent_id AS _parent, {},
                CASE WHEN octet_length(attributes) <= {ATTRIBUTES_BYTES_MAX} THEN attributes END AS attributes
-             FROM (SELECT DISTINCT trace_id AS _sampled FROM events WHERE event_type = 'trace' AND ({inside} OR {outside})) AS sampled
-               JOIN events ON trace_id = _sampled WHERE event_type = 'trace' AND {times}
-             ORDER BY trace_id LIMIT {SPANS_MAX}",
+             FROM events WHERE event_type = 'trace' AND {times} ORDER BY reverse(trace_id) LIMIT {SPANS_MAX}",
             names(COLUMNS.into_iter())
         );
-        let (mut batches, mut spans) = (self.batches(&sql).await?, Vec::new());
+        let traces = self.within(tops.traces(only_near));
+        let (mut batches, mut spans) = (traces.batches(&sql).await?, Vec::new());
         let (mut memory, mut bytes) = (self.engine.memory().empty(Purpose::Query), 0);
         while let Some(batch) = batches.try_next().await? {
-            let more = request::compute(|| read(&batch)).map_err(QueryError::internal)?;
+            let more = request::compute(|| read(&batch, tops)).map_err(QueryError::internal)?;
             let values = more.iter().flat_map(|span| &span.values);
             bytes += values
                 .map(|(field, text)| VALUE_BYTES + field.len() + text.len())
@@ -83,8 +127,8 @@ impl Reader {
     }
 }
 
-fn read(batch: &RecordBatch) -> Result<Vec<Span>, ArrowError> {
-    let ids = batch.columns()[..4]
+fn read(batch: &RecordBatch, tops: &Tops) -> Result<Vec<Span>, ArrowError> {
+    let ids = batch.columns()[..3]
         .iter()
         .map(|texts| cast(texts, &DataType::Utf8));
     let ids = ids.collect::<Result<Vec<_>, _>>()?;
@@ -99,7 +143,7 @@ fn read(batch: &RecordBatch) -> Result<Vec<Span>, ArrowError> {
         trace: text(0, row).to_owned(),
         id: text(1, row).to_owned(),
         parent: text(2, row).to_owned(),
-        side: text(3, row).parse().ok(),
+        side: (tops.0.get(&[0, 1].map(|at| text(at, row).to_owned()))).map(|(side, _)| *side),
         values: Vec::new(),
     }));
     each_value(batch, |row, field, value| {

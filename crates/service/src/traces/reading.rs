@@ -1,6 +1,5 @@
 //! Runs the statements of `watershed_traces` within the memory budget.
 
-use arrow::array::RecordBatch;
 use bytes::Bytes;
 use futures::TryStreamExt as _;
 use watershed_access::{Caller, Refusal};
@@ -8,9 +7,6 @@ use watershed_memory::{Purpose, Reservation, request};
 use watershed_traces::{Error, Table};
 
 use crate::{Service, Statement};
-
-/// The memory for what is made of a row, besides copies of its values.
-const ROW_BYTES: usize = 400;
 
 pub(super) fn refusal(error: Error) -> Refusal {
     match error {
@@ -47,7 +43,7 @@ impl<'a> Reading<'a> {
         let mut rows = Box::pin(self.service.execute(self.caller, statement)).await?;
         let mut batches = Vec::new();
         while let Some(batch) = rows.batches.try_next().await? {
-            self.memory.grow(bytes_for(&batch)).await?;
+            self.memory.grow(Table::bytes_for(&batch)).await?;
             batches.push(batch);
         }
         Table::new(batches).map_err(refusal)
@@ -70,11 +66,4 @@ pub(super) fn respond(
     let json = request::compute(compute)?;
     memory.try_resize(json.len())?;
     Ok(memory.attach(json))
-}
-
-/// Batches can be slices of one buffer, so only their own part counts, with a copy of it.
-fn bytes_for(batch: &RecordBatch) -> usize {
-    let columns = batch.columns().iter();
-    let bytes = columns.map(|values| values.to_data().get_slice_memory_size().unwrap_or_default());
-    2 * bytes.sum::<usize>() + batch.num_rows() * ROW_BYTES
 }

@@ -14,6 +14,8 @@ use watershed_schema::{Column, Row, Seq, ShardId, Value, key_hash, name_hash};
 use super::counts;
 use super::ids::Ids;
 use crate::hot::TIER;
+use crate::scan::decoded;
+use crate::scan::subset::Chosen;
 use crate::{HotPage, HotRequest, HotTier, Optimization, Progress, runtime};
 
 #[derive(Clone, Debug)]
@@ -22,6 +24,7 @@ pub(crate) struct ShardScan {
     pub(crate) shard: ShardId,
     pub(crate) request: HotRequest,
     pub(super) ids: Ids,
+    pub(super) chosen: Option<Arc<Chosen>>,
     pub(crate) schema: SchemaRef,
     pub(crate) progress: Progress,
 }
@@ -79,7 +82,9 @@ impl ShardScan {
                     .and_then(Value::as_int)
             };
             let wanted = |index: usize, row: &Row<'_>| {
-                range.contains(&Seq(first.0 + index as u64))
+                let seq = Seq(first.0 + index as u64);
+                range.contains(&seq)
+                    && (self.chosen.as_ref()).is_none_or(|chosen| chosen.hot.has(seq, row))
                     && (is_all_in_time || time(row).is_none_or(|us| self.is_in_time(us)))
                     && self.may_match(row)
                     && self.ids.may_match(row)
@@ -88,7 +93,9 @@ impl ShardScan {
             appended
                 .map_err(|error| DataFusionError::Internal(format!("row in the log: {error}")))?;
         }
-        self.with_tier(&builder.finish())
+        let rows = builder.finish();
+        decoded::count(rows.num_rows());
+        self.with_tier(&rows)
     }
 
     fn is_in_time(&self, us: i64) -> bool {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use datafusion::datasource::listing::PartitionedFile;
+use datafusion::datasource::physical_plan::parquet::{ParquetAccessPlan, RowGroupAccess};
 use datafusion::datasource::physical_plan::{ParquetFileMetrics, ParquetFileReaderFactory};
 use datafusion::error::{DataFusionError, Result};
 use datafusion::parquet::arrow::arrow_reader::ArrowReaderOptions;
@@ -20,6 +21,8 @@ use watershed_lake::{FileFilter, FileReader, FileToRead, LakeError, Pinned};
 
 use super::tickets::Ticket;
 use crate::Progress;
+use crate::scan::decoded;
+use crate::scan::subset::Chosen;
 
 /// The memory of a byte that is read ahead: itself, and its part of the decompressed pages.
 const DECODED_FACTOR: usize = 3;
@@ -52,6 +55,7 @@ pub(crate) struct LakeFiles {
     pub(crate) progress: Progress,
     /// The conditions by which the files were chosen.
     pub(crate) filter: FileFilter,
+    pub(crate) chosen: Option<Arc<Chosen>>,
 }
 
 /// The bytes in which the row groups of a scanned file start.
@@ -95,6 +99,8 @@ impl ParquetFileReaderFactory for LakeFiles {
                 metrics,
             ),
             ticket: file.extensions.get::<Arc<Ticket>>().cloned(),
+            access: file.extensions.get_arc(),
+            unread: None,
             _part: part,
         }))
     }
@@ -113,7 +119,45 @@ struct ScannedFile {
     metrics: ParquetFileMetrics,
     /// Set if it is read ahead.
     ticket: Option<Arc<Ticket>>,
+    access: Option<Arc<ParquetAccessPlan>>,
+    /// The bytes and the selected rows of the row groups of which nothing was requested yet.
+    unread: Option<Vec<(Range<u64>, usize)>>,
     _part: Part,
+}
+
+impl ScannedFile {
+    async fn count_rows(&mut self, requested: &[Range<u64>]) -> ParquetResult<()> {
+        if self.unread.is_none() {
+            let LakeFile { pinned, file, .. } = &self.file;
+            let footer = pinned
+                .scan_footer(&file.path, file.size)
+                .await
+                .map_err(external)?;
+            let groups = footer
+                .row_groups()
+                .iter()
+                .enumerate()
+                .filter_map(|(at, group)| {
+                    let rows = match self.access.as_ref().and_then(|plan| plan.inner().get(at)) {
+                        Some(RowGroupAccess::Selection(rows)) => rows.row_count(),
+                        _ => usize::try_from(group.num_rows()).ok()?,
+                    };
+                    let (first, last) = (
+                        group.columns().first()?.byte_range(),
+                        group.columns().last()?.byte_range(),
+                    );
+                    Some((first.0..last.0 + last.1, rows))
+                });
+            self.unread = Some(groups.collect());
+        }
+        let start = requested.first().map(|range| range.start);
+        if let Some((unread, start)) = self.unread.as_mut().zip(start)
+            && let Some(at) = unread.iter().position(|(bytes, _)| bytes.contains(&start))
+        {
+            decoded::count(unread.swap_remove(at).1);
+        }
+        Ok(())
+    }
 }
 
 /// The part of a file that a reader is for: it was read when the reader is gone.
@@ -186,11 +230,12 @@ impl AsyncFileReader for ScannedFile {
             .map(|range| range.end.saturating_sub(range.start));
         let bytes = usize::try_from(lengths.sum::<u64>()).unwrap_or(usize::MAX);
         self.metrics.bytes_scanned.add(bytes);
-        let Some(ticket) = &self.ticket else {
-            return self.file.get_byte_ranges(ranges);
-        };
-        let file = &mut self.file;
         async move {
+            self.count_rows(&ranges).await?;
+            let file = &mut self.file;
+            let Some(ticket) = &self.ticket else {
+                return file.get_byte_ranges(ranges).await;
+            };
             ticket.reserve(bytes.saturating_mul(DECODED_FACTOR)).await;
             let parts = file.get_byte_ranges(ranges).await;
             // The first batches of other files may have used up the space meanwhile.

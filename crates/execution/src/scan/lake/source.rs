@@ -31,8 +31,10 @@ use watershed_schema::TenantId;
 
 use super::adapter::{Dictionaries, SharedDictionaries};
 use super::files::{LakeFiles, Location, bytes_of};
+use super::tenant_file::row_groups;
 use super::words::Words;
 use super::{conditions, read_ahead, tenant_rows};
+use crate::scan::subset::within;
 
 /// DataFusion's Parquet source, restricted to one tenant.
 #[derive(Clone)]
@@ -186,7 +188,8 @@ struct Opener {
 
 impl Morselizer for Opener {
     fn plan_file(&self, file: PartitionedFile) -> Result<Box<dyn MorselPlanner>> {
-        let is_whole = file.range.is_none() && self.files.filter.ids.is_empty();
+        let is_whole =
+            file.range.is_none() && self.files.filter.ids.is_empty() && self.files.chosen.is_none();
         if is_whole && self.words.is_none() && self.owns(&Location::of(&file)?.file) {
             return self.own.plan_file(file);
         }
@@ -222,6 +225,17 @@ impl Opener {
                 Vec::from_iter(is_kept.then_some(all))
             });
         let mut found = vec![rows.collect::<FoundRows>()];
+        if let Some(chosen) =
+            (self.files.chosen.as_ref()).and_then(|all| all.files.get(&stored.path))
+        {
+            let groups = row_groups(&footer).into_iter().map(|group| {
+                let first = group.start;
+                Vec::from_iter(
+                    within(chosen, group).map(|rows| rows.start - first..rows.end - first),
+                )
+            });
+            found.push(groups.collect());
+        }
         if let Some(words) = &self.words {
             found.extend(words.rows(pinned, stored, &groups).await?);
         }

@@ -7,6 +7,7 @@ use datafusion::parquet::arrow::arrow_reader::{
     ArrowReaderMetadata, ArrowReaderOptions, RowSelection,
 };
 use datafusion::parquet::arrow::{ParquetRecordBatchStreamBuilder, ProjectionMask};
+use datafusion::parquet::file::metadata::ParquetMetaData;
 use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use tokio::sync::OnceCell;
 use watershed_lake::{FileToRead, LakeError, Pinned};
@@ -15,6 +16,7 @@ use watershed_schema::{Column, TenantId};
 use super::files::LakeFile;
 use super::tenant_rows;
 use crate::QueryError;
+use crate::scan::decoded;
 
 /// A file of a snapshot. Rows are numbered through all of its row groups.
 pub(crate) struct TenantFile {
@@ -54,23 +56,15 @@ impl TenantFile {
         }
         let found = tenant_rows::find(&self.pinned, &self.file, tenant).await;
         let found = found.map_err(|error| QueryError::of(error, 0))?;
-        let (mut rows, mut first) = (Vec::new(), 0);
-        for (group, found) in self
-            .footer()
-            .await?
-            .metadata()
-            .row_groups()
-            .iter()
-            .zip(&*found)
-        {
-            rows.extend(
-                found
-                    .iter()
-                    .map(|range| first + range.start..first + range.end),
-            );
-            first += usize::try_from(group.num_rows()).unwrap_or_default();
-        }
-        Ok(rows)
+        let groups = row_groups(self.footer().await?.metadata())
+            .into_iter()
+            .zip(&*found);
+        let rows = groups.flat_map(|(Range { start, .. }, found)| {
+            found
+                .iter()
+                .map(move |range| start + range.start..start + range.end)
+        });
+        Ok(rows.collect())
     }
 
     fn row_count(&self) -> usize {
@@ -97,7 +91,18 @@ impl TenantFile {
             .with_batch_size(batch_rows)
             .build()?;
         Ok(batches
+            .inspect_ok(|batch| decoded::count(batch.num_rows()))
             .map_err(|error| LakeError::from(error).into())
             .boxed())
     }
+}
+
+/// The rows of each row group.
+pub(super) fn row_groups(footer: &ParquetMetaData) -> Vec<Range<usize>> {
+    let groups = footer.row_groups().iter().scan(0, |end, group| {
+        let start = *end;
+        *end += usize::try_from(group.num_rows()).unwrap_or_default();
+        Some(start..*end)
+    });
+    groups.collect()
 }

@@ -17,12 +17,12 @@ pub(super) fn routes() -> Vec<Route> {
         get("/v1/errors", errors)
             .named("listErrors", "List the groups of exceptions")
             .about("The default range is the last hour (`docs/errors.md`).")
-            .without(&["last"])
+            .without(&["last", "sample"])
             .example_query("since=1d&persons=true"),
         get("/v1/errors/{fingerprint}", error)
             .named("getError", "Get a group of exceptions with its newest events")
             .about("The default range is the last hour. A group without an event in the range is not found, unless `last` is set.")
-            .without(&["status", "persons"])
+            .without(&["status", "persons", "sample"])
             .example_query("since=1d"),
         post("/v1/errors/{fingerprint}/status", set_status)
             .named("setErrorStatus", "Resolve, ignore or reopen a group of exceptions")
@@ -61,6 +61,8 @@ struct Options {
     persons: Option<bool>,
     /// `true` moves the range to the last occurrence and drops the search, if the group has no event otherwise.
     last: Option<bool>,
+    /// `true` estimates the counts from a sample if there are more than about a million lines.
+    sample: Option<bool>,
 }
 
 impl Options {
@@ -68,6 +70,10 @@ impl Options {
     fn selection(self) -> Result<Selection, Refusal> {
         if self.status.is_some() || self.persons.is_some() {
             let message = "status, persons: only GET /v1/errors has these parameters";
+            return Err(Refusal::Invalid(message.to_owned()));
+        }
+        if self.sample.is_some() {
+            let message = "sample: only GET /v1/logs/patterns has this parameter";
             return Err(Refusal::Invalid(message.to_owned()));
         }
         if self.last.is_some() {
@@ -147,9 +153,14 @@ async fn merge(
 
 async fn log_patterns(
     State(Context { service, .. }): State<Context>,
-    InQuery(options): InQuery<Options>,
+    InQuery(mut options): InQuery<Options>,
     caller: Authenticated,
 ) -> Result<Json<LogPatterns>, ApiError> {
+    let may_sample = options.sample.take().unwrap_or_default();
     let selection = options.selection()?;
-    Ok(Json(service.log_patterns(&caller, &selection).await?))
+    Ok(Json(
+        service
+            .log_patterns(&caller, &selection, may_sample)
+            .await?,
+    ))
 }

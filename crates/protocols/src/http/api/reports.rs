@@ -3,7 +3,7 @@
 use axum::extract::State;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use watershed_service::{Outliers, Persons, SessionSummary, TimeRange, WebVitals};
+use watershed_service::{Outliers, Persons, PersonsWanted, SessionSummary, TimeRange, WebVitals};
 
 use crate::http::answer::Json;
 use crate::http::openapi::{Route, get, post, tagged};
@@ -58,6 +58,8 @@ macro_rules! request {
 request!(OutliersRequest {
     /// A search for the unusual ones among the events, such as `duration_ms:>1s`.
     selection: String,
+    /// `true` estimates `total` and `selected` from a sample if they are large.
+    sample: bool,
 });
 request!(WebVitalsRequest {
     /// A field that splits the page views, such as `http_route`.
@@ -69,6 +71,10 @@ request!(WebVitalsRequest {
 request!(PersonsRequest {
     /// An id, or a part of a user id, name or e-mail address. It replaces the search and the range.
     who: String,
+    /// `who` is a whole id, name or e-mail address, which is much faster to find.
+    exact: bool,
+    /// `false` counts only the listed persons, which is much faster.
+    total: Option<bool>,
 });
 request!(SessionsSearch {
     /// Up to 200 sessions. They replace the search and the range.
@@ -83,7 +89,7 @@ async fn outliers(
     let events = request.events()?;
     Ok(Json(
         service
-            .outliers(&caller, &events, &request.selection)
+            .outliers(&caller, &events, &request.selection, request.sample)
             .await?,
     ))
 }
@@ -107,7 +113,12 @@ async fn persons(
     caller: Authenticated,
 ) -> Result<Json<Persons>, ApiError> {
     let events = request.events()?;
-    Ok(Json(service.persons(&caller, &events, &request.who).await?))
+    let wanted = PersonsWanted {
+        who: request.who,
+        is_exact: request.exact,
+        has_total: request.total.unwrap_or(true),
+    };
+    Ok(Json(service.persons(&caller, &events, &wanted).await?))
 }
 
 async fn sessions(

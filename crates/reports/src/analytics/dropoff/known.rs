@@ -43,19 +43,27 @@ pub(super) async fn add(
     }
     let take = |event: &Event<'_>| {
         let [actor, properties] = event.texts();
-        let subject = actor.and_then(|actor| subjects.find(actor));
-        let Some(subject) = subject.filter(|subject| subject.reached_us == event.at_us()) else {
+        let subject = subjects.find_sampled(actor);
+        let Some(subject) = subject.filter(|subject| subject.reached_us == event.at_us) else {
             return 0;
         };
-        let properties = members(properties).filter_map(|(key, value)| {
-            Some((Kind::Property, format!("properties.{key} = {}", value?)))
-        });
-        let context = CONTEXT.iter().zip(2..).filter_map(|(name, place)| {
-            Some((Kind::Context, format!("{name} = {}", event.text(place)?)))
-        });
-        let all = properties.chain(context);
-        all.map(|(kind, label)| features.add(subject, kind, label, None))
-            .sum()
+        let mut bytes = 0;
+        for (key, value) in members(properties) {
+            if let Some(value) = value {
+                bytes += features.add(
+                    subject,
+                    Kind::Property,
+                    &["properties.", &key, " = ", &value],
+                    None,
+                );
+            }
+        }
+        for (name, place) in CONTEXT.into_iter().zip(2..) {
+            if let Some(value) = event.text(place) {
+                bytes += features.add(subject, Kind::Context, &[name, " = ", value], None);
+            }
+        }
+        bytes
     };
     let is_step = funnel.steps[funnel.steps.len() - 2].condition(scans.source)?;
     scans.events(subjects.range(), is_step, texts, take).await?;
@@ -71,13 +79,13 @@ async fn add_traits(
     let mut latest = BTreeMap::<(u32, String), (i64, Option<String>)>::new();
     let take = |event: &Event<'_>| {
         let [actor, traits] = event.texts();
-        let subject = actor.and_then(|actor| subjects.find(actor));
-        let Some(subject) = subject.filter(|subject| event.at_us() <= subject.reached_us) else {
+        let subject = subjects.find_sampled(actor);
+        let Some(subject) = subject.filter(|subject| event.at_us <= subject.reached_us) else {
             return 0;
         };
         let mut bytes = 0;
         for (key, value) in members(traits) {
-            let sent = (event.at_us(), value);
+            let sent = (event.at_us, value);
             let known = latest
                 .entry((subject.number, key))
                 .or_insert_with_key(|(_, key)| {
@@ -103,7 +111,7 @@ async fn add_traits(
             features.add(
                 subjects.get(number),
                 Kind::Trait,
-                format!("person.{key} = {value}"),
+                &["person.", &key, " = ", &value],
                 None,
             );
         }

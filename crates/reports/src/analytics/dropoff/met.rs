@@ -5,11 +5,11 @@
 //! A job that starts a trace of its own belongs to the actors of the traces that it links to.
 
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher as _, RandomState};
 
 use datafusion::logical_expr::Expr;
 use datafusion::prelude::col;
 use watershed_query::QueryError;
-use watershed_query::analysis::Texts;
 use watershed_query::analysis::field::Field;
 use watershed_query::analysis::range::Range;
 use watershed_schema::Column;
@@ -21,7 +21,7 @@ use crate::analytics::funnel::Funnel;
 
 /// The clocks of a browser and a server differ, so a request may seem to precede its cause.
 const SKEW_US: i64 = 2_000_000;
-const LINK_BYTES: usize = 24;
+const LINK_BYTES: usize = 32;
 
 /// An exception that was handled can be a reason too.
 pub(super) const HAS_FAILED: &str = "is_error OR error_type IS NOT NULL";
@@ -31,25 +31,40 @@ pub(super) const IS_SLOW: &str = "duration_ms > 1000 AND (is_request OR span_kin
 
 const STARTS_TRACE: &str = "is_request AND parent_id IS NULL";
 
-/// The actors that have each session or trace.
+/// The actors that have each session or trace, by the hash of its id.
 #[derive(Default)]
 struct Links {
-    ids: Texts,
-    actors: BTreeSet<(u32, u32)>,
+    hasher: RandomState,
+    actors: BTreeSet<(u64, u32)>,
+    /// The last id and its actors. The events of a trace are adjacent.
+    last: (String, Vec<u32>),
 }
 
 impl Links {
     /// Returns the bytes that this adds.
-    fn add(&mut self, id: &str, subject: Subject) -> usize {
-        let before = self.ids.size();
-        let is_new = self.actors.insert((self.ids.add(id), subject.number));
-        self.ids.size() - before + usize::from(is_new) * LINK_BYTES
+    fn add(&mut self, id: &str, actor: u32) -> usize {
+        let is_new = self.actors.insert((self.hasher.hash_one(id), actor));
+        self.last
+            .1
+            .extend((is_new && self.last.0 == id).then_some(actor));
+        usize::from(is_new) * LINK_BYTES
     }
 
-    fn of(&self, id: Option<&str>) -> impl Iterator<Item = u32> {
-        let id = id.and_then(|id| self.ids.find(id)).into_iter();
-        id.flat_map(|id| self.actors.range((id, 0)..=(id, u32::MAX)))
-            .map(|(_, actor)| *actor)
+    fn of(&mut self, id: Option<&str>) -> &[u32] {
+        let Some(id) = id.filter(|_| !self.actors.is_empty()) else {
+            return &[];
+        };
+        if self.last.0 != id {
+            let hash = self.hasher.hash_one(id);
+            id.clone_into(&mut self.last.0);
+            self.last.1.clear();
+            (self.last.1).extend(
+                self.actors
+                    .range((hash, 0)..=(hash, u32::MAX))
+                    .map(|link| link.1),
+            );
+        }
+        &self.last.1
     }
 }
 
@@ -61,20 +76,23 @@ struct Owners<'a> {
 }
 
 impl Owners<'_> {
-    /// The actors that met an event whose first texts are its actor, session and trace.
-    fn of(&self, event: &Event<'_>, follows_traces: bool) -> Vec<Subject> {
+    /// Sets `found` to the actors that met an event whose first texts are its actor, session and trace.
+    fn find(&mut self, event: &Event<'_>, follows_traces: bool, found: &mut Vec<Subject>) {
         let [actor, session, trace] = event.texts();
         let own = actor.and_then(|actor| self.subjects.find(actor));
         // On a shared device, an event with an actor is that actor's alone.
         let trace = trace.filter(|_| follows_traces && own.is_none());
-        let linked = (self.sessions.of(session.filter(|_| actor.is_none())))
-            .chain(self.traces.of(trace))
-            .chain(self.jobs.of(trace));
-        let all = own
-            .into_iter()
-            .chain(linked.map(|number| self.subjects.get(number)));
-        all.filter(|one| (one.reached_us - SKEW_US..=one.until_us).contains(&event.at_us()))
-            .collect()
+        let session = session.filter(|_| actor.is_none());
+        found.clear();
+        found.extend(own);
+        for linked in [
+            self.sessions.of(session),
+            self.traces.of(trace),
+            self.jobs.of(trace),
+        ] {
+            found.extend(linked.iter().map(|number| self.subjects.get(*number)));
+        }
+        found.retain(|one| (one.reached_us - SKEW_US..=one.until_us).contains(&event.at_us));
     }
 
     /// Finds the traces whose root links to a trace of an actor.
@@ -85,11 +103,13 @@ impl Owners<'_> {
             let [Some(trace), links] = event.texts() else {
                 return 0;
             };
-            let links = Link::all(links);
-            let actors = (links.iter()).flat_map(|link| self.traces.of(Some(&link.trace_id)));
-            actors
-                .map(|number| self.jobs.add(trace, self.subjects.get(number)))
-                .sum()
+            let mut bytes = 0;
+            for link in Link::all(links) {
+                for actor in self.traces.of(Some(&link.trace_id)) {
+                    bytes += self.jobs.add(trace, *actor);
+                }
+            }
+            bytes
         };
         let texts = vec![column(Column::TraceId), links];
         scans.events(range, is_job, texts, take).await
@@ -125,7 +145,7 @@ pub(super) async fn add(
         let [actor, session] = event.texts();
         let link = session.zip(actor.and_then(|actor| subjects.find(actor)));
         link.map_or(0, |(session, subject)| {
-            owners.sessions.add(session, subject)
+            owners.sessions.add(session, subject.number)
         })
     };
     let whole = Range {
@@ -141,11 +161,13 @@ pub(super) async fn add(
         )
         .await?;
 
+    let mut found = Vec::new();
     let take = |event: &Event<'_>| {
         let trace = event.text(2).unwrap_or_default();
-        let subjects = owners.of(event, false).into_iter();
-        subjects
-            .map(|subject| owners.traces.add(trace, subject))
+        owners.find(event, false, &mut found);
+        found
+            .iter()
+            .map(|subject| owners.traces.add(trace, subject.number))
             .sum()
     };
     let is_linked = has_actor.or(has_session);
@@ -162,35 +184,67 @@ pub(super) async fn add(
 
     let source = scans.source;
     let (is_error, is_slow) = (source.condition(HAS_FAILED)?, source.condition(IS_SLOW)?);
-    let is_signal =
-        (is_error.clone().or(is_slow.clone())).or(column(Column::ServiceVersion).is_not_null());
+    let is_signal = is_error.clone().or(is_slow.clone());
     let as_text = |value| datafusion::logical_expr::cast(value, arrow::datatypes::DataType::Utf8);
     let details = SIGNAL.map(column).into_iter().chain([is_error, is_slow]);
-    let texts = ids.into_iter().chain(details.map(as_text)).collect();
+    let texts = Vec::from_iter(ids.into_iter().chain(details.map(as_text)));
+    let has_id = is_linked.or(has_trace);
+    let take = |event: &Event<'_>| {
+        let label = [
+            service(event),
+            "@",
+            event.text(RELEASE_TEXTS - 1).unwrap_or_default(),
+        ];
+        owners.find(event, true, &mut found);
+        found
+            .iter()
+            .map(|subject| features.add(*subject, Kind::Release, &label, event.text(2)))
+            .sum()
+    };
+    let has_release = column(Column::ServiceVersion)
+        .is_not_null()
+        .and(has_id.clone());
+    scans
+        .events(range, has_release, texts[..RELEASE_TEXTS].to_vec(), take)
+        .await?;
+
     let take = |event: &Event<'_>| {
         let mut bytes = 0;
-        for subject in owners.of(event, true) {
+        owners.find(event, true, &mut found);
+        for subject in &found {
             for (kind, label) in signals(event) {
-                bytes += features.add(subject, kind, label, event.text(2));
+                bytes += features.add(*subject, kind, &[&label], event.text(2));
             }
         }
         bytes
     };
     scans
-        .events(range, is_signal.and(is_linked.or(has_trace)), texts, take)
+        .events(range, is_signal.and(has_id), texts, take)
         .await
 }
 
 /// The columns that [`signals`] reads between the three ids and the two conditions.
 const SIGNAL: [Column; 7] = [
     Column::EventType,
-    Column::EventName,
     Column::ServiceName,
     Column::ServiceVersion,
+    Column::EventName,
     Column::ErrorType,
     Column::HttpStatus,
     Column::HttpPath,
 ];
+/// Nearly every span has a release, so that scan reads no text after it.
+const RELEASE_TEXTS: usize = 6;
+
+fn service<'a>(event: &Event<'a>) -> &'a str {
+    event.text(4).unwrap_or_else(|| {
+        if event.text(3) == Some("trace") {
+            "unknown service"
+        } else {
+            "browser"
+        }
+    })
+}
 
 fn signals(event: &Event<'_>) -> impl Iterator<Item = (Kind, String)> {
     let [
@@ -198,21 +252,16 @@ fn signals(event: &Event<'_>) -> impl Iterator<Item = (Kind, String)> {
         _,
         _,
         kind,
+        _,
+        _,
         name,
-        service,
-        version,
         error_type,
         status,
         path,
         is_error,
         is_slow,
     ] = event.texts();
-    let is_span = kind == Some("trace");
-    let service = service.unwrap_or(if is_span {
-        "unknown service"
-    } else {
-        "browser"
-    });
+    let (is_span, service) = (kind == Some("trace"), service(event));
     // The name of a server span has its route, in which ids are placeholders.
     let named = name.filter(|name| is_span && name.contains('/'));
     let route = named.or(path).or(name).unwrap_or_default();
@@ -227,6 +276,5 @@ fn signals(event: &Event<'_>) -> impl Iterator<Item = (Kind, String)> {
         ),
     });
     let slow = (is_slow == Some("true")).then(|| (Kind::Slow, format!("{service}: {route}")));
-    let release = version.map(|version| (Kind::Release, format!("{service}@{version}")));
-    [error, slow, release].into_iter().flatten()
+    [error, slow].into_iter().flatten()
 }

@@ -1,6 +1,6 @@
 //! The actors that reached the previous step, and the scans that look at their events.
 
-use arrow::array::{Array as _, AsArray as _, RecordBatch};
+use arrow::array::{Array as _, AsArray as _, RecordBatch, StringArray};
 use arrow::datatypes::TimestampMicrosecondType;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::logical_expr::Expr;
@@ -11,7 +11,7 @@ use watershed_query::analysis::range::Range;
 use watershed_query::analysis::run::{Analysis as _, total};
 use watershed_query::analysis::source::{EVENTS, HOT, Source};
 use watershed_query::analysis::{Texts, Window};
-use watershed_schema::Column;
+use watershed_schema::{Column, key_hash};
 
 use crate::analytics::funnel::{ACTOR, Funnel, attempts};
 
@@ -22,6 +22,8 @@ const FOLLOWED_US: i64 = 30 * 60 * 1_000_000;
 pub(super) struct Subject {
     pub(super) number: u32,
     pub(super) has_left: bool,
+    /// Whether the features that nearly all actors have are counted for it.
+    pub(super) is_sampled: bool,
     /// The time of the previous step.
     pub(super) reached_us: i64,
     /// The time of the step, or the end of the wait for it.
@@ -61,6 +63,7 @@ impl Subjects {
                 subjects.all.push(Subject {
                     number: subjects.ids.code(ids.as_string(), row),
                     has_left: went_on_us.is_none(),
+                    is_sampled: true,
                     reached_us,
                     until_us: went_on_us.unwrap_or(deadline_us.min(reached_us + FOLLOWED_US)),
                 });
@@ -73,6 +76,22 @@ impl Subjects {
 
     pub(super) fn find(&self, id: &str) -> Option<Subject> {
         self.ids.find(id).map(|number| self.get(number))
+    }
+
+    pub(super) fn find_sampled(&self, id: Option<&str>) -> Option<Subject> {
+        self.find(id?).filter(|subject| subject.is_sampled)
+    }
+
+    /// Keeps about `wanted` of each side in the sample, and returns their numbers.
+    pub(super) fn sample(&mut self, wanted: u64) -> [usize; 2] {
+        let (sizes, mut sampled) = (self.sizes(), [0; 2]);
+        for subject in &mut self.all {
+            let side = usize::from(!subject.has_left);
+            let hash = key_hash(self.ids.text(subject.number).unwrap_or_default());
+            subject.is_sampled = hash % (sizes[side] as u64) < wanted;
+            sampled[side] += usize::from(subject.is_sampled);
+        }
+        sampled
     }
 
     pub(super) fn get(&self, number: u32) -> Subject {
@@ -103,21 +122,14 @@ pub(super) struct Scans<'a> {
 
 /// The time and the selected texts of an event.
 pub(super) struct Event<'a> {
-    rows: &'a RecordBatch,
+    pub(super) at_us: i64,
+    columns: &'a [&'a StringArray],
     row: usize,
 }
 
 impl<'a> Event<'a> {
-    pub(super) fn at_us(&self) -> i64 {
-        let times = self
-            .rows
-            .column(0)
-            .as_primitive::<TimestampMicrosecondType>();
-        times.value(self.row)
-    }
-
     pub(super) fn text(&self, place: usize) -> Option<&'a str> {
-        let texts = self.rows.column(place + 1).as_string::<i32>();
+        let texts = self.columns[place];
         texts.is_valid(self.row).then(|| texts.value(self.row))
     }
 
@@ -164,7 +176,19 @@ impl<'a> Scans<'a> {
         let plan = plan.and_then(|events| events.select(columns));
         let mut bytes = 0;
         let take = |rows: &RecordBatch| {
-            (0..rows.num_rows()).for_each(|row| bytes += take(&Event { rows, row }));
+            let times = rows.column(0).as_primitive::<TimestampMicrosecondType>();
+            let columns = &Vec::from_iter(
+                rows.columns()[1..]
+                    .iter()
+                    .map(|texts| texts.as_string::<i32>()),
+            );
+            for (row, at_us) in times.values().iter().copied().enumerate() {
+                bytes += take(&Event {
+                    at_us,
+                    columns,
+                    row,
+                });
+            }
             Ok(bytes)
         };
         self.run(plan.map_err(|error| QueryError::of(error, 0))?, take)

@@ -21,6 +21,9 @@ pub(super) struct Compare {
     query: String,
     /// A search for the unusual ones among them, such as duration_ms:>1s or is_error:true
     selection: String,
+    /// Estimates large counts from a sample, which is much faster.
+    #[serde(default)]
+    sample: bool,
     #[serde(flatten)]
     range: Range,
     #[serde(flatten)]
@@ -33,7 +36,7 @@ impl Tool for Compare {
         let events = times.selection(&self.query)?;
         let outliers = call
             .service
-            .outliers(&call.caller, &events, &self.selection)
+            .outliers(&call.caller, &events, &self.selection, self.sample)
             .await?;
         let Outliers {
             total,
@@ -56,6 +59,9 @@ impl Tool for Compare {
         report.note(format!(
             "{selected} events are selected and {others} are not; {sampled} were compared."
         ));
+        if outliers.is_estimate {
+            report.note("The first two numbers are estimates.");
+        }
         if outliers.is_partial {
             report.note(PARTIAL);
         }

@@ -37,6 +37,9 @@ pub(super) struct Funnel {
     /// Explains the loss before the step with this number, from 2. Not together with by.
     #[serde(default)]
     why: u32,
+    /// For why: compares releases and properties in a sample, which needs less memory.
+    #[serde(default)]
+    sample: bool,
     #[serde(flatten)]
     range: Range,
     #[serde(flatten)]
@@ -120,6 +123,7 @@ impl Tool for Funnel {
                 funnel: Some(funnel),
                 step,
                 limit: FEATURES_MAX,
+                sample: self.sample,
             }),
         };
         match call.service.analyze(&call.caller, &request).await? {
@@ -155,6 +159,12 @@ fn reasons(dropoff: &DropoffResponse, page: (usize, usize), report: &mut Report)
     report.note(format!(
         "{left} left before this step and {continued} reached it."
     ));
+    if dropoff.share < 1.0 {
+        report.note(format!(
+            "Except for errors and slow requests, counts are estimated from {:.1} % of them.",
+            100.0 * dropoff.share
+        ));
+    }
     if dropoff.too_few {
         report.note("One side has fewer than 10, so the rows are leads and not evidence.");
     }

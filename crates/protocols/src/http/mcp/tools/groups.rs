@@ -97,6 +97,9 @@ pub(super) struct Patterns {
     /// A search that the logs must match, such as: level:>=warn
     #[serde(default)]
     query: String,
+    /// Estimates large counts from a sample, which is much faster.
+    #[serde(default)]
+    sample: bool,
     #[serde(flatten)]
     range: Range,
     #[serde(flatten)]
@@ -107,10 +110,19 @@ impl Tool for Patterns {
     async fn run(self, call: &Call) -> Outcome {
         let (times, page) = (self.range.or_hours(1)?, self.page.get()?);
         let selection = times.selection(&self.query)?;
-        let patterns = call.service.log_patterns(&call.caller, &selection).await?;
+        let patterns = call
+            .service
+            .log_patterns(&call.caller, &selection, self.sample)
+            .await?;
         let patterns = serde_json::to_value(patterns).map_err(internal)?;
         let parameters = times.and(&[("tab", "patterns"), ("q", &self.query)]);
         let mut report = Report::new(call.link("logs", &parameters));
+        if let Some(share @ ..1.0) = patterns["share"].as_f64() {
+            report.note(format!(
+                "Counts are estimated from {:.2} % of the lines.",
+                100.0 * share
+            ));
+        }
         list(&mut report, patterns, "patterns", page, &times);
         Ok(report)
     }

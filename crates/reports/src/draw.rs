@@ -1,0 +1,172 @@
+//! Draws the samples of all reports. `docs/decisions/samples.md` gives the reasons.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use serde::Deserialize;
+use watershed_query::{QueryError, SampleSize, Subset};
+use watershed_supervision::boxed;
+
+use crate::Reader;
+
+/// Each run costs a page of every column.
+const RUNS_MAX: usize = 48;
+/// With short slices, the first sample has fewer runs of this length.
+const RUN_ROWS_MIN: u64 = 64;
+/// For sums of few columns, so that each part of a trend has many runs.
+const RUNS_OF_SUMS: usize = 1_024;
+/// No sample has more rows than this many slices.
+const SLICES_MAX: u64 = 4;
+/// A smaller sample is thinned out from this fraction of a slice, so that it has more traces.
+const READ_FRACTION_MIN: u64 = 32;
+/// A condition is common if one of this many events meets it.
+const COMMON: u64 = 4;
+/// Runs that have this many times more or fewer events than expected do not represent them.
+const DEVIATION_MAX: f64 = 1.5;
+const PRIME: u32 = 2_147_483_647;
+/// The time from a sampled span within which the spans above and below it are sought.
+pub(crate) const NEAR_US: i64 = 300_000_000;
+/// The same in the direction that only a wrong clock explains.
+pub(crate) const SKEW_US: i64 = 10_000_000;
+
+/// A sample of the events that meet a condition.
+pub(crate) struct Drawn {
+    /// It sees the `share` of the events, of which its statements keep the part `kept`.
+    pub(crate) reader: Reader,
+    pub(crate) share: f64,
+    pub(crate) kept: f64,
+    /// All events that meet the condition.
+    pub(crate) events: u64,
+    pub(crate) is_estimate: bool,
+}
+
+/// The number of events that meet a condition, as far as a first sample tells it.
+enum Size {
+    /// The files are so small that all were read.
+    Known(u64),
+    Common(u64),
+    Rare,
+}
+
+#[derive(Deserialize)]
+struct Count {
+    events: u64,
+}
+
+/// The estimate for all events of a figure of their `share`.
+#[expect(
+    clippy::cast_possible_truncation,
+    clippy::cast_sign_loss,
+    reason = "the cast saturates"
+)]
+pub(crate) fn scaled(figure: u64, share: f64) -> u64 {
+    (figure as f64 / share).round() as u64
+}
+
+impl Drawn {
+    /// The SQL condition for the part `kept`. It is a hash of the position, so a link gives the same result again.
+    pub(crate) fn thinning(&self) -> String {
+        format!(
+            "_seq % {PRIME} * 1327217885 % {PRIME} < {}",
+            (f64::from(PRIME) * self.kept).ceil()
+        )
+    }
+}
+
+impl Reader {
+    /// About `wanted` events that meet an SQL condition. Their number is exact unless `may_estimate`.
+    #[boxed]
+    pub(crate) async fn draw(
+        &self,
+        condition: &str,
+        wanted: u64,
+        may_estimate: bool,
+    ) -> Result<Drawn, QueryError> {
+        let (size, slice_rows) = (self.size(condition).await?, self.engine.slice_rows());
+        let wanted = wanted.min(SLICES_MAX * slice_rows);
+        let (events, is_estimate) = match size {
+            Size::Known(events) => (events, false),
+            Size::Common(events) if may_estimate && events > 2 * wanted => (events, true),
+            Size::Common(_) | Size::Rare => (self.count(condition).await?, false),
+        };
+        let read = wanted.max(slice_rows / READ_FRACTION_MIN);
+        let share = read as f64 / events as f64;
+        let sample = self.sampled(share, self.runs());
+        let is_sampled = share < 1.0
+            && match size {
+                Size::Known(_) => false,
+                Size::Common(_) => true,
+                // They may all be in one minute.
+                Size::Rare => {
+                    let found = sample.count(condition).await? as f64 / read as f64;
+                    (1.0 / DEVIATION_MAX..DEVIATION_MAX).contains(&found)
+                }
+            };
+        let (reader, share, read) = if is_sampled {
+            (sample, share, read)
+        } else {
+            (self.clone(), 1.0, events)
+        };
+        let kept = (wanted as f64 / read as f64).min(1.0);
+        Ok(Drawn {
+            reader,
+            share,
+            kept,
+            events,
+            is_estimate,
+        })
+    }
+
+    /// A reader for sums of the events that meet a condition, and the share that it sees.
+    #[boxed]
+    pub(crate) async fn for_sums(&self, condition: &str) -> Result<(Self, f64), QueryError> {
+        let wanted = SLICES_MAX * self.engine.slice_rows();
+        Ok(match self.size(condition).await? {
+            Size::Common(events) if events > 2 * wanted => {
+                let share = wanted as f64 / events as f64;
+                (self.sampled(share, RUNS_OF_SUMS), share)
+            }
+            _ => (self.clone(), 1.0),
+        })
+    }
+
+    pub(crate) fn within(&self, subset: impl Into<Arc<Subset>>) -> Self {
+        let mut reader = self.clone();
+        reader.engine = self.engine.within(subset.into());
+        reader
+    }
+
+    fn runs(&self) -> usize {
+        let runs = usize::try_from(self.engine.slice_rows().div_ceil(RUN_ROWS_MIN));
+        runs.map_or(RUNS_MAX, |runs| runs.min(RUNS_MAX))
+    }
+
+    fn sampled(&self, share: f64, runs: usize) -> Self {
+        self.within(Subset::Sample {
+            size: SampleSize::Share(share),
+            runs,
+        })
+    }
+
+    async fn size(&self, condition: &str) -> Result<Size, QueryError> {
+        let rows = self.engine.slice_rows();
+        let size = SampleSize::Rows(rows, Mutex::new(1.0));
+        let first = Arc::new(Subset::Sample {
+            size,
+            runs: self.runs(),
+        });
+        let found = self.within(Arc::clone(&first)).count(condition).await?;
+        Ok(match first.share() {
+            1.0.. => Size::Known(found),
+            share if found * COMMON >= rows => Size::Common(scaled(found, share)),
+            _ => Size::Rare,
+        })
+    }
+
+    async fn count(&self, condition: &str) -> Result<u64, QueryError> {
+        let rows = self.select::<Count>(format!(
+            "SELECT count(*) AS events FROM events WHERE {condition}"
+        ));
+        Ok(rows.await?.pop().map_or(0, |row| row.events))
+    }
+}
