@@ -8,3 +8,4 @@ mod messages;
 mod node;
 mod priority;
 mod spilling;
+mod volume;

@@ -1,0 +1,5 @@
+//! A busy day at a small scale: slices and samples have a few hundred rows.
+
+mod kinds;
+mod samples;
+mod shop;

@@ -1,0 +1,190 @@
+//! The cost of a view follows its answer. Every route that reads must declare its kind here.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+
+use super::shop::{FLUSHING, Shop, Visit};
+
+const SLICE_ROWS: usize = 256;
+const PREPARING: &[&str] = &[
+    FLUSHING,
+    "lake.prepared_events=100",
+    "lake.state_interval=1s",
+];
+/// The visit that lookups find.
+const KNOWN: i64 = 450;
+
+/// A request, and a part of its response.
+type Case = (&'static str, &'static str);
+
+#[rustfmt::skip]
+const LOOKUPS: &[Case] = &[
+    ("/v1/traces/$trace", "LockError"),
+    ("/v1/traces/$trace/tree", "web"),
+    ("/v1/sessions/s450", "user450x"),
+    ("/v1/search?$day&limit=20", "user0x"),
+    ("/v1/search?$day&q=actor_id:user450x", "$trace"),
+    ("/v1/search?$day&q=person_id:user450x", "$trace"),
+    ("/v1/search?$day&q=7c9e6679-7425-40de-944b-e07fc1f90ae7", "$trace"),
+    ("/v1/search/traces?$day&limit=20", "web"),
+    ("/v1/search/traces?$day&whole=true&q=actor_id:user450x+is_error:true", "$trace"),
+    (r#"/v1/search/sessions {"from": "$from", "to": "$to"}"#, "user0x"),
+    ("/v1/errors?$day&q=actor_id:user450x", "LockError"),
+    ("/v1/persons?$day&total=false", "user0x"),
+    (r#"/v1/sql {"sql": "SELECT b.log_message FROM events a JOIN events b USING (trace_id) WHERE a.actor_id = 'user450x'"}"#, "receipt"),
+    ("/jaeger/api/traces?service=web&limit=20&start=$from_us&end=$to_us", "web"),
+    ("/jaeger/api/traces/$trace", "web"),
+    ("/jaeger/api/v3/traces?query.serviceName=web&query.searchDepth=20&query.startTimeMin=$from&query.startTimeMax=$to", "web"),
+    ("/jaeger/api/v3/trace-summaries?query.serviceName=web&query.searchDepth=20&query.startTimeMin=$from&query.startTimeMax=$to", "web"),
+    ("/jaeger/api/v3/traces/$trace", "web"),
+];
+
+#[rustfmt::skip]
+const SUMMARIES: &[Case] = &[
+    ("/v1/services?$day", "web"),
+    ("/v1/errors?$day", "LockError"),
+    ("/v1/errors/$fingerprint?$day", "$trace"),
+    (r#"/v1/facets {"from": "$from", "to": "$to", "bucket_ms": 1800000, "filters": ["true"],
+        "fields": ["event_type", "service_name", "outcome", "log_level", "event_name"]}"#, "web"),
+    ("/jaeger/api/services", "web"),
+    ("/jaeger/api/services/web/operations", "GET /"),
+    ("/jaeger/api/operations?service=web", "GET /"),
+    ("/jaeger/api/v3/services", "web"),
+    ("/jaeger/api/v3/operations?service=web", "GET /"),
+];
+
+#[rustfmt::skip]
+const SAMPLES: &[Case] = &[
+    ("/v1/services/map?$day", "postgresql"),
+    ("/jaeger/api/dependencies?endTs=$to_ms&lookback=86400000", "web"),
+    ("/v1/logs/patterns?$day&sample=true", "loaded cart"),
+    ("/v1/outliers?$day&q=duration_ms:*&selection=duration_ms:%3E1s&sample=true", "LockError"),
+    ("/v1/fields?$day", "attributes.replica"),
+    ("/v1/usage/largest", "attributes.replica"),
+];
+
+/// These need every event that they select, or run what the caller has written.
+const SCANS: &str = "/v1/analytics/track /v1/analytics/funnel /v1/analytics/cohort /v1/analytics/ratio
+    /v1/analytics/sessions /v1/analytics/paths /v1/analytics/dropoff /v1/web-vitals /v1/stream /v1/panels
+    /v1/rules/test /v1/policy/preview /v1/usage /mcp";
+
+/// `scans::series` of the query crate counts what these read.
+const OF_SERIES: &str =
+    "query query_range query_exemplars series labels label/{name}/values metadata status/tsdb";
+
+const WITHOUT_EVENTS: &str =
+    "/v1/dashboards /v1/dashboards/{name} /v1/searches /v1/rules /v1/silences /v1/policies
+    /v1/policy /v1/status /iceberg/{*path} /prometheus/api/v1/format_query /prometheus/api/v1/rules
+    /prometheus/api/v1/alerts /prometheus/api/v1/status/buildinfo";
+
+fn cases() -> impl Iterator<Item = &'static Case> {
+    LOOKUPS.iter().chain(SUMMARIES).chain(SAMPLES)
+}
+
+#[test]
+fn every_route_that_reads_has_a_kind() {
+    let rows = include_str!("../../../../docs/endpoints.md").lines();
+    let rows = rows.filter(|row| row.contains("` | query |") && !row.starts_with("| gRPC"));
+    let mut routes = BTreeSet::from_iter(rows.filter_map(|row| row.split('`').nth(1)));
+    let of_series = OF_SERIES
+        .split_whitespace()
+        .map(|name| format!("/prometheus/api/v1/{name}"));
+    let others = [SCANS, WITHOUT_EVENTS]
+        .into_iter()
+        .flat_map(str::split_whitespace);
+    for route in of_series.chain(others.map(str::to_owned)) {
+        assert!(routes.remove(route.as_str()), "{route} is not served");
+    }
+    for (request, _) in cases() {
+        let path = Vec::from_iter(request.split(['?', ' ']).next().unwrap().split('/'));
+        routes.retain(|route| {
+            let is_same = |(own, part): (&str, &&str)| own == *part || own.starts_with('{');
+            route.split('/').count() != path.len() || !route.split('/').zip(&path).all(is_same)
+        });
+    }
+    assert!(routes.is_empty(), "{routes:?} need a kind in this file");
+}
+
+fn events(visit: &Visit) -> Vec<Value> {
+    let mut all = visit.events();
+    all.push(all[3].clone());
+    if visit.number % 50 == 0 {
+        all[0]["error_type"] = json!("Timeout");
+    }
+    if visit.number == KNOWN {
+        all[3]["log_message"] = json!("receipt 7c9e6679-7425-40de-944b-e07fc1f90ae7");
+        for span in &mut all[..3] {
+            (span["duration_ms"], span["error_type"]) = (json!(5_000), json!("LockError"));
+        }
+    }
+    for span in all.iter_mut().filter(|span| span["error_type"].is_string()) {
+        (span["outcome"], span["error_message"]) = (json!("error"), json!("failed"));
+    }
+    all
+}
+
+/// Adds hours, restarts, and returns the rows that each case decodes.
+async fn decoded(mut shop: Shop, hours: Range<i64>) -> (Shop, Vec<f64>) {
+    shop.store_settled(shop.visits(hours).iter().flat_map(events).collect())
+        .await;
+    let settled_s = chrono::Utc::now().timestamp_micros() as f64 / 1e6;
+    let prepared_s = || {
+        shop.server
+            .metric("watershed_views_prepared_timestamp_seconds")
+    };
+    // This work pauses most of the time, so it may take as long as the test.
+    let mut pace = tokio::time::interval(Duration::from_millis(500));
+    while prepared_s() <= settled_s {
+        pace.tick().await;
+    }
+    shop = shop.restart(&[]);
+    let metric = |name| shop.server.metric(name);
+    let known = shop
+        .visits(0..2)
+        .into_iter()
+        .find(|visit| visit.number == KNOWN)
+        .expect("a visit");
+    let (mut rows, mut fingerprint) = (Vec::new(), String::new());
+    for (request, expected) in cases() {
+        let [request, expected] = [request, expected].map(|text| {
+            text.replace("$trace", &known.trace)
+                .replace("$fingerprint", &fingerprint)
+        });
+        let before = metric("watershed_query_rows_decoded_total");
+        let response = shop.ask(&request);
+        rows.push(metric("watershed_query_rows_decoded_total") - before);
+        assert!(response.contains(&expected), "{request}: {response:.2000}");
+        if let Some((_, rest)) = response
+            .split_once(r#""fingerprint":""#)
+            .filter(|_| fingerprint.is_empty())
+        {
+            fingerprint = rest[..16].to_owned();
+        }
+    }
+    (shop, rows)
+}
+
+#[tokio::test]
+async fn ten_times_the_events_decode_at_most_twice_the_rows() {
+    let (shop, few) = decoded(Shop::new(SLICE_ROWS, PREPARING), 0..2).await;
+    let (shop, many) = decoded(shop.restart(PREPARING), 2..20).await;
+    let mut grown = Vec::<&str>::new();
+    for (((request, _), few), many) in cases().zip(few).zip(many) {
+        println!("{few:6} {many:6} {request:.100}");
+        // A Bloom filter may let a slice pass by chance.
+        grown.extend((many > 2.0 * few.max(SLICE_ROWS as f64)).then_some(*request));
+    }
+    assert!(grown.is_empty(), "{grown:#?}");
+    let rows = || shop.server.metric("watershed_query_rows_decoded_total");
+    let before = rows();
+    let scan =
+        shop.json(r#"/v1/sql {"sql": "SELECT count(*) AS n, max(reverse(id)) FROM events"}"#);
+    assert_eq!(
+        scan[0]["n"].as_f64(),
+        Some(rows() - before),
+        "the metric counts a scan"
+    );
+}
