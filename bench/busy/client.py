@@ -28,6 +28,10 @@ class Client:
     def bounds(self) -> dict[str, str]:
         return {"from": iso(self.from_s), "to": iso(self.to_s)}
 
+    def options(self, **options: Any) -> dict[str, Any]:
+        """Parameters that save work, unless the server is version 0.1.3, which refuses them."""
+        return {} if self.send("/v1/status")["version"].startswith("0.1.3") else options
+
     def send(self, path: str, query: dict[str, Any] | None = None, body: Any = None, accept: str = "*/*") -> Any:
         """Returns the decoded JSON, or the bytes of another format."""
         url = self.url + path + (f"?{urllib.parse.urlencode(query)}" if query else "")
@@ -48,6 +52,7 @@ class Client:
         return self.send("/v1/sql", body={"sql": statement.replace("now()", f"TIMESTAMP '{iso(self.to_s)}'")})
 
     def tool(self, name: str, has_range: bool = True, **arguments: Any) -> str:
+        arguments |= self.options(sample=True) if name in ("patterns", "compare", "funnel") else {}
         params = {"name": name, "arguments": (self.bounds if has_range else {}) | arguments}
         call = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": params}
         response = self.send("/mcp", body=call, accept="application/json, text/event-stream")
