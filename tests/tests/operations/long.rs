@@ -5,3 +5,4 @@ mod full;
 mod large_log;
 mod readiness;
 mod retries;
+mod volume;

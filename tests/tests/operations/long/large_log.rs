@@ -26,7 +26,7 @@ async fn fleet(count: usize) -> Fleet {
 }
 
 /// Without the write-ahead logs.
-fn log_mib(node: &Node) -> u64 {
+pub(super) fn log_mib(node: &Node) -> u64 {
     let files = walk(format!("{}/shards", node.setting("data_dir")).as_ref());
     let logs = files
         .iter()
