@@ -12,7 +12,7 @@ const HOUR = 3_600_000;
 const START = Math.floor(Date.now() / HOUR - 4) * HOUR;
 const SLICE_ROWS = 256;
 const FILES = { flush_interval: "1s", "lake.partition_max": "hour", "lake.slice_rows": SLICE_ROWS };
-const AHEAD = { ...FILES, "lake.prepared_events": 100, "lake.state_interval": "1s" };
+const AHEAD = { ...FILES, "lake.compaction": "false", "lake.prepared_events": 100, "lake.state_interval": "1s" };
 const VIEWS = ["overview", "explore", "explore:activity", "logs", "services", "errors", "compare", "analytics"];
 const iso = (/** @type {number} */ time) => new Date(time).toISOString();
 after(killServers);
@@ -125,7 +125,8 @@ test("the first visit after a restart decodes no settled file, for each usual ra
 });
 
 test("shared steps add up to those of a request", async () => {
-  const range = { from: START + 0.37 * HOUR, to: START + 300 * HOUR };
+  // It cuts another slice than the next test, which needs a first visit.
+  const range = { from: START + 1.37 * HOUR, to: START + 300 * HOUR };
   // A search, and a longer range, are counted in their own steps.
   const path = `/v1/services?from=${iso(range.from)}&to=${iso(range.to)}`;
   assert.deepEqual(await small.json(path), await small.json(`${path}&q=duration_ms:*`));

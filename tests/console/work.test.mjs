@@ -37,7 +37,10 @@ const open = (node, view, query) => page.goto(`${node.http}/console/${view}?${ne
 
 /** Delays the chosen statements on their way to the server. @param {(sql: string) => boolean} isHeld */
 async function hold(isHeld) {
-  const { promise, resolve } = Promise.withResolvers();
+  let resolve;
+  const promise = new Promise((done) => {
+    resolve = done;
+  });
   await page.route("**/v1/sql", async (route) => {
     if (isHeld(route.request().postDataJSON().sql)) await promise;
     await route.continue();
