@@ -128,7 +128,8 @@ export class VirtualList extends HTMLElement {
       if (item === this.selected) this.setAttribute("aria-activedescendant", row.id);
     }
     const isAtEnd = this.#wraps ? scrollTop + 2 * this.clientHeight > this.scrollHeight : end >= this.items.length;
-    if (above > 0 && isAtEnd) this.#options.onEnd?.();
+    // It may draw again, so `select` must have scrolled first.
+    if (above > 0 && isAtEnd) queueMicrotask(() => this.#options.onEnd?.());
   }
 }
 customElements.define("ws-list", VirtualList);
