@@ -21,6 +21,8 @@ PATTERNS: dict[str, list[tuple[str, str]]] = {
         (r"(LEFT|RIGHT|FULL) JOIN .* USING \(|NATURAL", f"{VALUES}|error: .*this outer join"),
         (r"cases-using-columns: .*(RIGHT|FULL) JOIN", "type"),
     ],
+    # The left table is named `z`.
+    "`SELECT *` with `USING`": [(r"SELECT (0, )?\*.*\) z .*JOIN .* USING \(", f"{VALUES}|names|type")],
     "a column of several tables in a subquery": [(r"(EXISTS|IN) \(SELECT .* JOIN .* USING \(|cases-using-columns: .*EXISTS", "rows|error: .*several tables of a subquery")],
     "times in seconds or milliseconds beside finer ones": [(r"cases-all-years: .* AS finer", "type|rows")],
     "casts in conditions and orders": [(r"cases-rewrites: .*(CAST\(|::INT)", "rows")],
