@@ -260,8 +260,7 @@ def analytics() -> Iterator[Case]:
     yield case("paths", "paths", "Purchase", event={"event": STEPS[0]}, actor="person")
     yield case("purchases_by_plan", "track", "team", event="Purchase", by="person.plan", every="hour")
     yield case("cohorts", "cohort", "entries", anchor=anything, activity=anything, granularity="day", periods=12, actor="person")
-    total = "SELECT count(DISTINCT person_id) AS total FROM events WHERE $range"
-    yield Case("people_total", "analytics", partial(Client.sql, statement=total), "total")
+    yield Case("people_total", "analytics", lambda c: c.get("persons"), "total")
     yield case("session_figures", "sessions", "bounce", actor="person")
 
 

@@ -35,14 +35,14 @@ const barShows = (text) => eventually(async () => assert.match(await bar.innerTe
 /** @param {{ http: string }} node @param {string} view @param {Record<string, string>} query */
 const open = (node, view, query) => page.goto(`${node.http}/console/${view}?${new URLSearchParams(query)}`);
 
-/** Delays the chosen statements on their way to the server. @param {(sql: string) => boolean} isHeld */
+/** Delays the chosen requests, by their SQL or else their URL. @param {(text: string) => boolean} isHeld */
 async function hold(isHeld) {
   let resolve;
   const promise = new Promise((done) => {
     resolve = done;
   });
-  await page.route("**/v1/sql", async (route) => {
-    if (isHeld(route.request().postDataJSON().sql)) await promise;
+  await page.route(/\/v1\/(sql|persons)/, async (route) => {
+    if (isHeld(route.request().postDataJSON()?.sql ?? route.request().url())) await promise;
     await route.continue();
   });
   return () => resolve(undefined);
@@ -82,7 +82,7 @@ test("steps and pages neither skip nor repeat an event", async () => {
 });
 
 test("people: the list does not wait for the total, and an address needs no scan", async () => {
-  const release = await hold((sql) => sql.includes("DISTINCT person_id"));
+  const release = await hold((url) => url.includes("/v1/persons") && !url.includes("total=false"));
   await open(server, "people", RANGE);
   await page.getByText("At least 100 people").waitFor();
   assert.equal(await page.locator("tbody tr").count(), 100);

@@ -1,9 +1,9 @@
 /** @file People: a search by id, name or e-mail address; with an id, the page of one person. */
-import { json, sql } from "../../lib/api.js";
+import { json } from "../../lib/api.js";
 import { errorBox, h } from "../../lib/dom.js";
 import { count, dateTime, people } from "../../lib/format.js";
 import { namePersons } from "../../lib/persons.js";
-import { bounds, currentRange, parseTime, rangeKey, rangeSql } from "../../lib/time.js";
+import { bounds, currentRange, parseTime, rangeKey } from "../../lib/time.js";
 import { linkWith, param, submit, watch } from "../../lib/url.js";
 import { nothing } from "../../ui/nothing.js";
 import { empty, heading, linkButton, muted, toolbar } from "../../ui/parts.js";
@@ -53,8 +53,8 @@ async function recent(signal, show) {
   const cut = muted(`The most recent ${length}`);
   const first = [heading(`At least ${people(length)}`, cut), list];
   show(first);
-  return sql(`SELECT count(DISTINCT person_id) AS total FROM events WHERE ${rangeSql(range)}`, signal).then(
-    ([{ total }]) => [heading(people(total), total > length && cut), list],
+  return json(`persons?${new URLSearchParams(bounds(range))}`, { signal }).then(
+    ({ total }) => [heading(people(total), total > length && cut), list],
     (error) => [...first, errorBox(error)],
   );
 }
