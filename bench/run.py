@@ -1,4 +1,4 @@
-"""Measures the headline figures, and writes them into the README, `docs/benchmarks.md` and `bench/results`.
+"""Measures the headline figures, and writes them into the README, `docs/internals/benchmarks.md` and `bench/results`.
 
     pip install chdb duckdb
     python bench/run.py target/release/watershed
@@ -71,7 +71,7 @@ def readme(results: Results) -> str:
         f"{results['whole span']['cpu_us_per_span']['total']:.1f} µs of server CPU per span of 0.9 KB, archiving included, "
         f"{results['tail']['ack_to_subscriber_ms']['p99']:.0f} ms (p99) from acknowledgement to subscriber, "
         f"{results['query']['trace_ms']['p99']:.0f} ms (p99) for a trace among a million recent events. "
-        "Method and more figures: [Benchmarks](docs/benchmarks.md)."
+        "Method and more figures: [Benchmarks](docs/internals/benchmarks.md)."
     )
 
 
@@ -117,8 +117,8 @@ def main(binary: str) -> None:
     results = measure(binary)
     (ROOT / "bench/results/headline.json").write_text(json.dumps(results, indent=2) + "\n")
     write("README.md", "performance", readme(results))
-    write("docs/benchmarks.md", "headline", headline(results))
-    write("docs/benchmarks.md", "engines", engines(results))
+    write("docs/internals/benchmarks.md", "headline", headline(results))
+    write("docs/internals/benchmarks.md", "engines", engines(results))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The requests of the console's views, of MCP, of Jaeger's API and of docs/recipes.md.
+"""The requests of the console's views, of MCP, of Jaeger's API and of docs/use/recipes.md.
 
 Those of the console are copied from console/views, and must follow it. ClickHouse's statements are
 simpler than the reports, and their results are not compared.
@@ -312,7 +312,7 @@ def jaeger() -> Iterator[Case]:
 
 
 def recipes() -> Iterator[Case]:
-    page = (Path(__file__).parents[2] / "docs/recipes.md").read_text()
+    page = (Path(__file__).parents[2] / "docs/use/recipes.md").read_text()
     for title, statement in re.findall(r'^## ([^\n,]+).*?watershed query "(.*?)"$', page, re.MULTILINE | re.DOTALL):
         translated = statement
         for pattern, replacement in CH_DIALECT.items():

@@ -1,4 +1,4 @@
-# The OpenTelemetry Collector in front of Watershed. Untested; see docs/sources.md.
+# The OpenTelemetry Collector in front of Watershed. Untested; see docs/reference/sources.md.
 receivers:
   otlp:
     protocols:

@@ -2,7 +2,7 @@
 
 Usage: subscribe.py ADDRESS [TOPIC ...]
 
-It needs the modules that `grpc_tools.protoc` generates from `proto` (docs/streams.md).
+It needs the modules that `grpc_tools.protoc` generates from `proto` (docs/reference/streams.md).
 """
 
 import json

@@ -16,7 +16,7 @@ const { page, close } = await startBrowser();
 const folder = temporaryFolder();
 const address = await freeAddress();
 const port = address.split(":")[1];
-const documented = readFileSync(join(ROOT, "docs/operations.md"), "utf8").split("```nginx")[1].split("```")[0];
+const documented = readFileSync(join(ROOT, "docs/operate/proxy.md"), "utf8").split("```nginx")[1].split("```")[0];
 writeFileSync(join(folder, "passwords"), "ada:{PLAIN}tea\n");
 writeFileSync(
   join(folder, "nginx.conf"),

@@ -10,7 +10,7 @@ import { ROOT } from "./support/server.mjs";
 import { DEMO_STEPS } from "./support/tour.mjs";
 
 const DARK = ["trace", "flame", "logs", "sql"];
-const [http, folder = join(ROOT, "docs/console")] = process.argv.slice(2);
+const [http, folder = join(ROOT, "docs/images")] = process.argv.slice(2);
 assert(http, "name the URL of a node that examples/shop has filled");
 const { page, close } = await startBrowser();
 await page.setViewportSize({ width: 1360, height: 850 });

@@ -63,7 +63,8 @@ test("the view and the statement in the docs count final values only", async () 
     await page.locator(".metrics button").first().innerText(),
     /3\.63 s\s+Needs improvement\s+66\.7% of 6 are good/,
   );
-  const statement = /watershed sql "(WITH reports[^"]+)"/.exec(readFileSync(`${ROOT}/docs/browser.md`, "utf8"))?.[1];
+  const manual = readFileSync(`${ROOT}/docs/reference/browser.md`, "utf8");
+  const statement = /watershed sql "(WITH reports[^"]+)"/.exec(manual)?.[1];
   const documented = await server.sql(`${statement}`);
   assert.deepEqual(
     documented.filter((row) => row.http_path).map((row) => Object.values(row).join(" ")),

@@ -245,7 +245,7 @@ class Grammar:
         )
 
     def fast_path(self) -> str:
-        """A statement in one of the shapes of docs/optimizations.md."""
+        """A statement in one of the shapes of docs/internals/optimizations.md."""
         actor, part = self.literal("actor_id"), self.pick("sign", "UP ", "a", "/A", "")
         where = self.pick(self.condition(1), f"actor_id = {actor}", f"{self.pick(*TEXTS)} ILIKE '%{part}%'", "id IN ('e003', 'e159')")
         order, extreme = self.rng.choice([("DESC", "max"), ("ASC", "min")])

@@ -1,4 +1,4 @@
-"""Recognises the differences that the table "Corrected results" in docs/compatibility.md lists.
+"""Recognises the differences that the table "Corrected results" in docs/upgrades/README.md lists.
 
 The table says what was corrected, and after which release. This file adds only how the test finds each row.
 """
@@ -7,7 +7,7 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/compatibility.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/upgrades/README.md"
 VALUES = "(rows|null)"
 # For the first cell of each row, pairs of patterns: for `RELEASE PROTOCOL TENANT: STATEMENT`, and for the start of a difference.
 PATTERNS: dict[str, list[tuple[str, str]]] = {

@@ -54,7 +54,7 @@ def shop() -> list[dict[str, Any]]:
 def documented() -> list[str]:
     """The statements of the pages: quoted in a command, or as a block of their own."""
     found = []
-    for page in [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md"))]:
+    for page in [ROOT / "README.md", *sorted(ROOT.glob("docs/**/*.md"))]:
         text = page.read_text()
         found += re.findall(r'"(?:sql=)?((?:SELECT|WITH) [^"]+)"', text)
         found += re.findall(r"^ {4}((?:SELECT|WITH) .+(?:\n {4}.+)*)", text, re.MULTILINE)

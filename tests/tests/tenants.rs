@@ -4,7 +4,7 @@
 //! same shards and files. Seeded random requests must have the same responses in both, errors
 //! included. Every protocol that reads events has a variant in [`requests::Request`].
 //!
-//! Only this may differ, as in `docs/security.md`:
+//! Only this may differ, as in `docs/reference/access.md`:
 //! * timings: `ingested_at`, `batch_id`, `complete_to`, versions of stored objects, and `Duration` in
 //!   `EXPLAIN ANALYZE`
 //! * positions: `_shard`, `_seq`, resume tokens, `coverage.shards`, and where messages end

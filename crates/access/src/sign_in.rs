@@ -1,4 +1,4 @@
-//! Sign-in with OpenID Connect, by the code flow with PKCE (`docs/sign-in.md`).
+//! Sign-in with OpenID Connect, by the code flow with PKCE (`docs/operate/sign-in.md`).
 //!
 //! The browser's tab keeps one random secret, from which state, nonce and verifier follow. No node
 //! keeps anything, so any can finish a sign-in, and no key is ever in a URL or a cookie.

@@ -1,4 +1,4 @@
-//! Alert rules (`docs/alerts.md`): their files, their states, and the notifications that are due.
+//! Alert rules (`docs/reference/alerts.md`): their files, their states, and the notifications that are due.
 //!
 //! The crate has no clock and does no I/O. The same results at the same times give the same
 //! transitions, so another node can continue from any stored state.

@@ -24,7 +24,7 @@ pub enum Deletion<'a> {
     PersonsWithTraces(&'a [String]),
     /// The rows that a search finds in a time range.
     Matching {
-        /// In the language of `docs/search.md`.
+        /// In the language of `docs/reference/search.md`.
         search: &'a str,
         /// The first `timestamp`, in microseconds since the Unix epoch.
         from_us: i64,

@@ -1,4 +1,4 @@
-//! PromQL over both tiers (`docs/metrics.md`). Rows are read directly, without a plan.
+//! PromQL over both tiers (`docs/reference/metrics.md`). Rows are read directly, without a plan.
 //!
 //! A [`source`] is a file or a hot batch. Its cached index has the rows of each metric ([`groups`])
 //! and of each series ([`index`]). [`reader`] finds the rows that a selector needs, [`load`] makes series of

@@ -1,4 +1,4 @@
-//! The fast paths that can be switched off. `docs/optimizations.md` describes them.
+//! The fast paths that can be switched off. `docs/internals/optimizations.md` describes them.
 //!
 //! Each asks `runtime::applies` as its last condition, and has a general path with the same result.
 

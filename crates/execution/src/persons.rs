@@ -1,4 +1,4 @@
-//! Resolves ids to persons when events are read; the rules are in `docs/persons.md`.
+//! Resolves ids to persons when events are read; the rules are in `docs/reference/persons.md`.
 //!
 //! Links are derived from the events alone, so whatever keeps the events keeps the links. A node
 //! holds a tenant's links in memory, and before each query adds those of the events that are new.

@@ -1,4 +1,4 @@
-//! Plans for queries that do not fit into memory. `docs/decisions/spilling.md` gives the reasons.
+//! Plans for queries that do not fit into memory. `docs/internals/decisions/spilling.md` gives the reasons.
 //!
 //! A query runs in memory first. If its memory is refused before the first row, it is planned
 //! again with the rules of this module, which keep DataFusion's operators and give each of them a

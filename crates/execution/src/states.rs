@@ -1,4 +1,4 @@
-//! Caches the partial aggregates of the lake's files. `docs/decisions/states.md` gives the reasons.
+//! Caches the partial aggregates of the lake's files. `docs/internals/decisions/states.md` gives the reasons.
 //!
 //! **Invariant:** the key of a state has the tenant, the whole computation, the files and the part of
 //! the time range that cuts them. Files never change, so nothing is ever invalidated.

@@ -1,5 +1,5 @@
 //! Derived columns: a function of one column, stored beside it in a settled file.
-//! `docs/decisions/derived-columns.md` describes the format.
+//! `docs/internals/decisions/derived-columns.md` describes the format.
 //!
 //! **Invariant:** a function cannot fail, and what it returns never changes within a version. A file
 //! without the column says nothing about the value: the reader computes it.

@@ -1,4 +1,4 @@
-//! The counts of stored events, and the ledgers in which they are recorded (`docs/usage.md`).
+//! The counts of stored events, and the ledgers in which they are recorded (`docs/reference/usage.md`).
 //!
 //! A file is counted once, from four narrow columns. Its size is divided evenly among its rows.
 

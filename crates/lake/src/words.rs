@@ -1,5 +1,5 @@
 //! The word index of a merged file: for each word of some text columns, the blocks of rows that
-//! may contain it. `docs/decisions/word-index.md` describes the format.
+//! may contain it. `docs/internals/decisions/word-index.md` describes the format.
 //!
 //! The index may name too many blocks, never too few. Whatever cannot be verified means all blocks.
 

@@ -168,7 +168,7 @@ pub struct Config {
     pub query_concurrency: u16,
     /// Niceness that query threads have in addition to that of the process, 0 to 19. At 10, queries get about a tenth of a core that ingest wants as well. It does not apply while other programs keep the machine busy and the node stores fewer than 10 000 events a second.
     pub query_nice: u8,
-    /// Fast paths of the query engine that are switched off; `docs/optimizations.md` has the names.
+    /// Fast paths of the query engine that are switched off; `docs/internals/optimizations.md` has the names.
     pub disabled_optimizations: Vec<String>,
     /// Longest time to finish what is in flight at SIGTERM.
     pub drain_timeout: DurationSetting,

@@ -1,4 +1,4 @@
-//! All metrics of a node. The doc comments become the `HELP` lines and `docs/node-metrics.md`.
+//! All metrics of a node. The doc comments become the `HELP` lines and `docs/reference/node-metrics.md`.
 
 use metrics::{
     describe_counter as counter, describe_gauge as gauge, describe_histogram as histogram,

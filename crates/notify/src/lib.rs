@@ -1,4 +1,4 @@
-//! Sends notifications to the destinations that the operator has set (`docs/notifications.md`).
+//! Sends notifications to the destinations that the operator has set (`docs/reference/notifications.md`).
 //!
 //! **Invariant:** a rule only names a destination. No address comes from a rule or an event, and no
 //! error has an address, which may contain a secret.

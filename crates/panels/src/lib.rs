@@ -1,4 +1,4 @@
-//! Panels and dashboards as documents (`docs/dashboards.md`). The crate runs no query and does no I/O.
+//! Panels and dashboards as documents (`docs/reference/dashboards.md`). The crate runs no query and does no I/O.
 
 mod dashboard;
 mod links;

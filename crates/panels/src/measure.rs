@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_documents::{Invalid, invalid};
 
-/// A figure of the product, with the definition that its view has (`docs/dashboards.md`).
+/// A figure of the product, with the definition that its view has (`docs/reference/dashboards.md`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Measure {

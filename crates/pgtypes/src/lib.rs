@@ -1,7 +1,7 @@
 //! PostgreSQL's values in Arrow arrays: their types, texts, casts, operators and functions.
 //!
 //! **Invariant:** a function returns the value of PostgreSQL 15 with the locale `C.UTF-8`, or an error.
-//! `docs/decisions/postgres-expressions.md` gives the reasons. The crate plans nothing.
+//! `docs/internals/decisions/postgres-expressions.md` gives the reasons. The crate plans nothing.
 //! It counts its work with `watershed_work::spend`, so that its caller can limit and cancel a call.
 
 pub mod array_literal;

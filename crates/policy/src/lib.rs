@@ -1,4 +1,4 @@
-//! The policy of a tenant: retention, rules for arriving events, and limits (`docs/policies.md`).
+//! The policy of a tenant: retention, rules for arriving events, and limits (`docs/reference/policies.md`).
 //! The crate runs no query and does no I/O.
 
 mod bounds;

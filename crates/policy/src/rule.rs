@@ -19,7 +19,7 @@ const SHARE_MIN: f64 = 0.000_001;
 pub struct Rule {
     /// Its name in previews.
     pub name: String,
-    /// A search (`docs/search.md`). Without one, the rule applies to all events.
+    /// A search (`docs/reference/search.md`). Without one, the rule applies to all events.
     #[serde(rename = "where", skip_serializing_if = "is_default")]
     pub search: String,
     /// Stores none of the events.

@@ -1,4 +1,4 @@
-//! Runs large plans on several nodes, with `datafusion-distributed`. `docs/decisions/distribution.md`
+//! Runs large plans on several nodes, with `datafusion-distributed`. `docs/internals/decisions/distribution.md`
 //! gives the reasons.
 //!
 //! The node that receives a query is its coordinator, and plans it as if it were alone. It then cuts

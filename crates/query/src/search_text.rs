@@ -1,4 +1,4 @@
-//! The search language (`docs/search.md`), which SQL calls as `search('level:error timeout')`.
+//! The search language (`docs/reference/search.md`), which SQL calls as `search('level:error timeout')`.
 //!
 //! The call is replaced by an ordinary condition before the statement is parsed, so a search works
 //! wherever a condition does, and gets the same optimizations.

@@ -1,4 +1,4 @@
-//! Our rules for numbers, times and ids, where DataFusion has others. `docs/sql.md` lists them.
+//! Our rules for numbers, times and ids, where DataFusion has others. `docs/reference/sql.md` lists them.
 
 pub(crate) mod ids;
 pub(crate) mod instants;

@@ -1,4 +1,4 @@
-//! The table function `usage(days)`: the tenant's usage in its last days (`docs/usage.md`).
+//! The table function `usage(days)`: the tenant's usage in its last days (`docs/reference/usage.md`).
 
 use std::sync::{Arc, LazyLock};
 

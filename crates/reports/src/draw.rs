@@ -1,4 +1,4 @@
-//! Draws the samples of all reports. `docs/decisions/samples.md` gives the reasons.
+//! Draws the samples of all reports. `docs/internals/decisions/samples.md` gives the reasons.
 
 use std::sync::Arc;
 

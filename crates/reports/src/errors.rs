@@ -1,4 +1,4 @@
-//! Exceptions, grouped by their fingerprints (`docs/errors.md`).
+//! Exceptions, grouped by their fingerprints (`docs/reference/errors.md`).
 
 mod changes;
 mod marks;
@@ -87,7 +87,7 @@ pub struct ErrorDetails {
     person_ids: Vec<Value>,
     /// Up to 20 of the newest events, one for each trace, with columns such as `timestamp`,
     /// `error_stack`, `trace_id`, `session_id`, `http_url` and `browser_name`. Where they apply, also
-    /// `raw_stack`, `excerpts`, `missing_maps`, `unused_maps` and `breadcrumbs` (`docs/source-maps.md`).
+    /// `raw_stack`, `excerpts`, `missing_maps`, `unused_maps` and `breadcrumbs` (`docs/reference/source-maps.md`).
     #[schemars(with = "Vec<serde_json::Map<String, Value>>")]
     pub occurrences: Vec<Value>,
 }

@@ -1,4 +1,4 @@
-//! The attributes, log patterns and metrics that take the most space (`docs/usage.md`).
+//! The attributes, log patterns and metrics that take the most space (`docs/reference/usage.md`).
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

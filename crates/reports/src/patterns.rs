@@ -1,4 +1,4 @@
-//! Log messages, grouped by their templates (`docs/logs.md`).
+//! Log messages, grouped by their templates (`docs/reference/logs.md`).
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,4 @@
-//! Web vitals: the 75th percentile of the final values of page views (`docs/browser.md`).
+//! Web vitals: the 75th percentile of the final values of page views (`docs/reference/browser.md`).
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

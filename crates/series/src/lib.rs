@@ -1,4 +1,4 @@
-//! Stored metric points as the series that Prometheus would make of them (`docs/metrics.md`).
+//! Stored metric points as the series that Prometheus would make of them (`docs/reference/metrics.md`).
 //!
 //! Rows keep the names that were sent. A [`Metric`] is what the rows of one name share, a [`Stored`]
 //! is one stored series with translated labels, and its [`Points`] become one series or, for a

@@ -1,4 +1,4 @@
-//! The administration of policies (`docs/policies.md`). `enforcement` applies them to arriving events.
+//! The administration of policies (`docs/reference/policies.md`). `enforcement` applies them to arriving events.
 
 mod preview;
 mod retention;

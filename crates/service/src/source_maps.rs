@@ -1,4 +1,4 @@
-//! The uploads, the list and the deletion of a tenant's source maps (`docs/source-maps.md`).
+//! The uploads, the list and the deletion of a tenant's source maps (`docs/reference/source-maps.md`).
 
 mod apply;
 mod cache;

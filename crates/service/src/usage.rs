@@ -1,4 +1,4 @@
-//! The usage of tenants (`docs/usage.md`).
+//! The usage of tenants (`docs/reference/usage.md`).
 //!
 //! Stored events are counted in the lake's files, by way of its ledgers, and in the logs above its
 //! watermark, so they equal SQL's counts. Received ones come from the meters of the nodes.

@@ -1,5 +1,5 @@
 //! Source maps: their index, Sentry's bundles of them, and stack traces in the original code
-//! (`docs/source-maps.md`). No I/O.
+//! (`docs/reference/source-maps.md`). No I/O.
 //!
 //! **Invariant:** a map comes only from an upload. No address in an event or a map is ever fetched.
 

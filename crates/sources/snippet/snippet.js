@@ -2,7 +2,7 @@
 //
 //   <script src="https://collect.example/snippet.js"></script>
 //
-// docs/browser.md describes the attributes of the tag, and the object watershed.
+// docs/reference/browser.md describes the attributes of the tag, and the object watershed.
 //
 // Page views, track and identify are Segment calls to /v1/batch, the others go to /v1/snippet, /v1/vitals and /v1/replay.
 // A session is one visitor in one tab (sessionStorage). The visitor's ids, and requests that the next page has to try

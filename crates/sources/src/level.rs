@@ -1,4 +1,4 @@
-//! Finds the level that a logger has written into a line, or into its fields (`docs/logs.md`).
+//! Finds the level that a logger has written into a line, or into its fields (`docs/reference/logs.md`).
 
 mod text;
 

@@ -1,4 +1,4 @@
-//! The policies for a panic in an actor or a task (`docs/architecture.md` has the tree).
+//! The policies for a panic in an actor or a task (`docs/internals/architecture.md` has the tree).
 //!
 //! Work for one request is [`isolated`]. A permanent task without a state of its own is
 //! [`restarted`]. Everything else is [`essential`]: its state can be trusted only on the disk, so

@@ -1,4 +1,4 @@
-//! Counts of events and bytes by day, tenant, event type and service (`docs/usage.md`). No I/O.
+//! Counts of events and bytes by day, tenant, event type and service (`docs/reference/usage.md`). No I/O.
 
 mod day;
 mod ledger;

@@ -4,7 +4,7 @@ import { errorsOf, withBrowser } from "./shared.mjs";
 
 const [pages, node, key] = process.argv.slice(2);
 
-// The proxy that docs/connect.md describes.
+// The proxy that docs/reference/tools.md describes.
 const proxy = createServer((incoming, outgoing) => {
   const isApi = incoming.url.startsWith("/jaeger/api/");
   const headers = isApi ? { authorization: `Bearer ${key}` } : {};

@@ -84,7 +84,7 @@ async fn every_endpoint_with_every_kind_of_key() {
             valid.push((scope, tenant, node.key(rights(scope, tenant)).await));
         }
     }
-    let page = include_str!("../../../docs/endpoints.md").replace('`', "");
+    let page = include_str!("../../../docs/reference/endpoints.md").replace('`', "");
     let rows: Vec<_> = page
         .lines()
         .filter(|line| line.starts_with('|'))

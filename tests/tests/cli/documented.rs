@@ -95,7 +95,7 @@ fn run(script: &str) -> anyhow::Result<String> {
 /// Writes the files that the docs expect a reader to have.
 fn write_named_files(dir: &Path) -> anyhow::Result<()> {
     let tls = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
-    let page = std::fs::read_to_string(Path::new(ROOT).join("docs/policies.md"))?;
+    let page = std::fs::read_to_string(Path::new(ROOT).join("docs/reference/policies.md"))?;
     let policy = page
         .split("```")
         .find_map(|block| block.strip_prefix("yaml"));
@@ -151,9 +151,9 @@ fn readme_stores_and_finds_a_span() {
 
 #[test]
 fn commands_in_the_docs_run() {
-    let pages = std::fs::read_dir(Path::new(ROOT).join("docs")).unwrap();
+    let pages = walk(&Path::new(ROOT).join("docs"));
     // A reader who has followed a page can still manage the node.
-    assert_all_run(pages.map(|page| match script_of(&page.unwrap().path()) {
+    assert_all_run(pages.iter().map(|page| match script_of(page) {
         script if script.contains("keys create") => script + "watershed keys list\n",
         script => script,
     }));

@@ -109,7 +109,7 @@ fn settings_page_is_current() {
         "crates/sources/src",
     ]);
     assert_current(
-        "docs/settings.md",
+        "docs/reference/settings.md",
         &settings_table(&source, "Config", "", &defaults),
     );
 }
@@ -158,7 +158,7 @@ fn metrics_page_is_current_and_complete() {
         })
         .collect();
     assert_current(
-        "docs/node-metrics.md",
+        "docs/reference/node-metrics.md",
         &format!("\n| metric | type | labels | meaning |\n|---|---|---|---|\n{rows}"),
     );
 }
@@ -212,5 +212,5 @@ fn columns_page_is_current() {
     }
     let rows = tables.matches("\n| `").count();
     assert_eq!(rows, Column::ALL.len(), "a group has no heading");
-    assert_current("docs/columns.md", &tables);
+    assert_current("docs/reference/columns.md", &tables);
 }

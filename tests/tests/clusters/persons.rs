@@ -1,4 +1,4 @@
-//! Random journeys on three nodes against an oracle of the rules in `docs/persons.md`. All tenants
+//! Random journeys on three nodes against an oracle of the rules in `docs/reference/persons.md`. All tenants
 //! use the same ids.
 
 use std::collections::{BTreeMap, BTreeSet};

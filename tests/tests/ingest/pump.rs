@@ -82,7 +82,7 @@ async fn changes_get_the_trace_that_their_transaction_names() {
     );
     let server = Server::start(dir.path(), &[]);
     postgres.psql("CREATE TABLE item (id int PRIMARY KEY); CREATE TABLE orders (id int PRIMARY KEY, note text);");
-    let page = include_str!("../../../docs/databases.md");
+    let page = include_str!("../../../docs/send/databases.md");
     let mut recipes = page
         .split("```")
         .filter_map(|block| block.strip_prefix("sql"));

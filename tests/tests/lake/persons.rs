@@ -194,7 +194,7 @@ async fn links_are_in_the_lake_and_in_backups() {
         std::process::Command::new(watershed_tests::target().join("foreign/readers/bin/python"))
             .arg(format!("{root}/foreign/persons_duckdb.py"))
             .arg(node.lake().join("catalog.db"))
-            .arg(format!("{root}/../docs/persons.md"))
+            .arg(format!("{root}/../docs/reference/persons.md"))
             .output()
             .unwrap();
     assert!(duckdb.status.success(), "{duckdb:?}");

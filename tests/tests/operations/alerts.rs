@@ -35,7 +35,7 @@ fn promtool_passes_and_each_alert_has_a_test_and_a_page() {
         .filter_map(|line| line.trim().strip_prefix("- alert: "))
     {
         assert_contains(&read("deploy/prometheus/alerts_test.yml"), name);
-        assert_contains(&read("docs/monitoring.md"), name);
+        assert_contains(&read("docs/operate/monitoring.md"), name);
         assert_contains(
             &read(&format!("docs/monitoring/{name}.md")),
             "## What to do",

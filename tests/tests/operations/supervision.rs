@@ -1,4 +1,4 @@
-//! Each policy for a panic, for the tasks that `docs/architecture.md` lists with it.
+//! Each policy for a panic, for the tasks that `docs/internals/architecture.md` lists with it.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -16,7 +16,7 @@ const RULES: &str = "groups: [{name: g, interval: 1s, rules: [{alert: On, expr: 
 
 /// The names in the branch of the supervision tree that has this policy.
 fn tasks(policy: &str) -> Vec<&'static str> {
-    let page = include_str!("../../../docs/architecture.md");
+    let page = include_str!("../../../docs/internals/architecture.md");
     let (_, tree) = page.split_once(policy).unwrap();
     let branch = tree
         .lines()

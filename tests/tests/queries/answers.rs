@@ -146,7 +146,7 @@ mod long {
     #[test]
     fn random_statements_agree_with_duckdb_without_optimizations() {
         // A test of the query crate keeps this table complete.
-        let rows = include_str!("../../../docs/optimizations.md").lines();
+        let rows = include_str!("../../../docs/internals/optimizations.md").lines();
         let names = rows.filter_map(|row| Some(row.strip_prefix("| `")?.split_once('`')?.0));
         let names = Vec::from_iter(names);
         assert!(names.contains(&"search"), "{names:?}");

@@ -8,7 +8,9 @@ use watershed_tests::{binary, pyiceberg, released};
 
 /// The commits in the table of versions, oldest first.
 fn releases() -> Vec<&'static str> {
-    let rows = include_str!("../../../docs/compatibility.md").lines().rev();
+    let rows = include_str!("../../../docs/upgrades/README.md")
+        .lines()
+        .rev();
     let versions = rows.filter(|row| row.starts_with("| 0."));
     Vec::from_iter(versions.filter_map(|row| row.split('`').nth(1)))
 }

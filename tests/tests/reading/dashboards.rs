@@ -272,7 +272,7 @@ fn ready_made_dashboards_appear_with_their_data_and_all_their_panels_run() {
     let own = get(&server, "/v1/dashboards/watershed").to_string();
     let words = own.split(|char: char| !char.is_alphanumeric() && char != '_');
     for metric in words.filter(|word| word.starts_with("watershed_")) {
-        let described = include_str!("../../../docs/node-metrics.md");
+        let described = include_str!("../../../docs/reference/node-metrics.md");
         assert!(
             described.contains(metric.trim_end_matches("_bucket")),
             "{metric}"

@@ -91,9 +91,9 @@ fn generated_python_client_gets_whole_events_beyond_a_large_one_and_a_restart() 
     log(&server, &large);
     log(&server, "after");
 
-    let generate = documented("docs/streams.md", "grpc_tools.protoc");
-    let follow =
-        documented("docs/streams.md", "subscribe.py 127").replace("127.0.0.1:4317", &address);
+    let generate = documented("docs/reference/streams.md", "grpc_tools.protoc");
+    let follow = documented("docs/reference/streams.md", "subscribe.py 127")
+        .replace("127.0.0.1:4317", &address);
     let mut python = shell(&format!(
         "{EMPTY_ENVIRONMENT}\n{generate}\nexec env {follow}"
     ));

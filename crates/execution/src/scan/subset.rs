@@ -1,4 +1,4 @@
-//! A part of the events that is found by its place in the files. `docs/decisions/samples.md` gives the reasons.
+//! A part of the events that is found by its place in the files. `docs/internals/decisions/samples.md` gives the reasons.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;

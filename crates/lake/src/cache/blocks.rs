@@ -1,7 +1,7 @@
 //! The cached contents of data files in buckets, in blocks of 64 KiB, in memory and on disk.
 //!
 //! A data file has one sparse cache file, with a checksum before each block. A hole or a damaged block
-//! is a miss. `docs/decisions/lake-cache.md` says why this is not a library.
+//! is a miss. `docs/internals/decisions/lake-cache.md` says why this is not a library.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions};

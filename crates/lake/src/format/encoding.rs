@@ -1,4 +1,4 @@
-//! The Parquet encoding and Bloom filter of each column, chosen by measurement (docs/decisions).
+//! The Parquet encoding and Bloom filter of each column, chosen by measurement (docs/internals/decisions).
 //!
 //! Parquet's default, dictionaries with zstd 3, takes twice the space because ids are all
 //! different. Bloom filters take 1.2 to 2.4 bytes per row for `id`, and 1.8 to 3.7 per distinct

@@ -1,7 +1,7 @@
 //! The range of `_seq` that each shard has in a file of several shards.
 //!
 //! The bounds of such a file reach from the quietest shard's position to the busiest one's, so they
-//! rule out almost nothing. `docs/lake.md` describes how a manifest entry holds the ranges.
+//! rule out almost nothing. `docs/internals/lake.md` describes how a manifest entry holds the ranges.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;

@@ -29,7 +29,7 @@ pub struct AlertsConfig {
     pub smtp_user: String,
     /// The password of `smtp_user`.
     pub smtp_password: Secret,
-    /// Webhooks, chats and mailboxes by name: `[alerts.destinations.NAME]`, as in `docs/notifications.md`.
+    /// Webhooks, chats and mailboxes by name: `[alerts.destinations.NAME]`, as in `docs/reference/notifications.md`.
     pub destinations: BTreeMap<String, DestinationConfig>,
 }
 

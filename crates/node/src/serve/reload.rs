@@ -1,4 +1,4 @@
-//! Reads the settings again while the node runs (`docs/operations.md`).
+//! Reads the settings again while the node runs (`docs/reference/settings.md`).
 
 use std::convert::Infallible;
 

@@ -276,10 +276,10 @@ fn scripts_of_prometheus_pass_except_as_listed() {
         }
     }
     assert!(surprises.is_empty(), "{}\n{counts:?}", surprises.join("\n"));
-    let page = include_str!("../../../../docs/promql.md");
+    let page = include_str!("../../../../docs/reference/promql.md");
     assert_eq!(counts.len(), 3);
     for (class, (passed, all)) in counts {
         let row = format!("| {class} | {all} | {passed} |");
-        assert!(page.contains(&row), "docs/promql.md lacks {row}");
+        assert!(page.contains(&row), "docs/reference/promql.md lacks {row}");
     }
 }

@@ -1,4 +1,4 @@
-//! The access rule of every route and RPC. `docs/endpoints.md` is generated from this table, and
+//! The access rule of every route and RPC. `docs/reference/endpoints.md` is generated from this table, and
 //! the access matrix test is generated from that page.
 
 use std::collections::HashMap;
@@ -403,7 +403,10 @@ mod tests {
 
     #[test]
     fn docs_page_is_current() {
-        let file = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/endpoints.md");
+        let file = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../docs/reference/endpoints.md"
+        );
         let page = std::fs::read_to_string(file).unwrap();
         let header = "| Method | Path | Scope | Tenants | Audit event |\n|---|---|---|---|---|\n";
         let mut expected = page.split_once(header).unwrap().0.to_owned() + header;
@@ -428,7 +431,7 @@ mod tests {
         }
         if page != expected {
             std::fs::write(file, expected).unwrap();
-            panic!("docs/endpoints.md was out of date and has been rewritten; commit it");
+            panic!("docs/reference/endpoints.md was out of date and has been rewritten; commit it");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `Prefer: progress` on any request that reads (`docs/limits.md`).
+//! `Prefer: progress` on any request that reads (`docs/reference/limits.md`).
 //!
 //! A slow response begins with lines of progress. Its status and its own body follow in the same
 //! response, so no node keeps a state for it, and closing the connection cancels the work.

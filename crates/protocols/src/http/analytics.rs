@@ -25,7 +25,7 @@ use super::typed::{ApiError, JsonBody, Typed};
 use super::{Authenticated, Context, answer};
 use crate::http::answer::Json;
 
-const ABOUT: &str = "Without a range, it covers all time (`docs/analytics.md`). With \
+const ABOUT: &str = "Without a range, it covers all time (`docs/reference/analytics.md`). With \
     `Accept: text/event-stream`, the events `progress` come first, and then `answer` or `error`.";
 
 pub(super) fn routes() -> Vec<Route> {

@@ -19,7 +19,7 @@ pub(super) const EVENTS: &str = "text/event-stream";
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Error")]
 pub(super) struct Failure {
-    /// A status code of gRPC, such as 3 for an invalid argument (`docs/operations.md`).
+    /// A status code of gRPC, such as 3 for an invalid argument (`docs/reference/http-api.md`).
     code: i32,
     /// The reason. For invalid input it names the field, the value and the limit.
     message: String,

@@ -19,7 +19,7 @@ pub(super) fn routes() -> Vec<Route> {
         get("/healthz", ready).named("getHealth", "The same as /readyz"),
         get("/metrics", metrics)
             .named("getNodeMetrics", "Get the node's own metrics")
-            .about("The text format of Prometheus (`docs/node-metrics.md`)."),
+            .about("The text format of Prometheus (`docs/reference/node-metrics.md`)."),
     ];
     tagged("Node", routes)
 }

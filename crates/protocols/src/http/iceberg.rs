@@ -1,4 +1,4 @@
-//! The read-only Iceberg REST catalog under `/iceberg` (`docs/engines.md`). It has no credentials
+//! The read-only Iceberg REST catalog under `/iceberg` (`docs/reference/engines.md`). It has no credentials
 //! and no settings for the storage: readers bring their own.
 
 use axum::extract::{Path, Query, State};

@@ -1,4 +1,4 @@
-//! Jaeger's query API under `/jaeger`: the classic one, and version 3 (`docs/connect.md`).
+//! Jaeger's query API under `/jaeger`: the classic one, and version 3 (`docs/reference/tools.md`).
 
 mod classic;
 mod parameters;

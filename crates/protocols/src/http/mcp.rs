@@ -1,4 +1,4 @@
-//! The Model Context Protocol at `/mcp`: read-only tools for agents (`docs/agents.md`).
+//! The Model Context Protocol at `/mcp`: read-only tools for agents (`docs/use/agents.md`).
 //!
 //! There are no sessions, so any node answers any call. Closing the call cancels its work.
 

@@ -1,4 +1,4 @@
-//! Prometheus's HTTP API under `/prometheus` (`docs/metrics.md`). Remote write is a source.
+//! Prometheus's HTTP API under `/prometheus` (`docs/reference/metrics.md`). Remote write is a source.
 
 mod parameters;
 mod rules;

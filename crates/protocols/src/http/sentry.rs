@@ -1,4 +1,4 @@
-//! The routes that Sentry's command and bundler plugins call to upload source maps (`docs/source-maps.md`),
+//! The routes that Sentry's command and bundler plugins call to upload source maps (`docs/reference/source-maps.md`),
 //! and the rate limits of its SDKs.
 //!
 //! A chunk may be as large as a bundle, so each is a whole bundle, and no node keeps parts of one.

@@ -81,10 +81,10 @@ impl Part for Package {
 pub(super) fn script_route() -> Vec<Route> {
     let route = openapi::get("/snippet.js", script)
         .named("getSnippet", "Get the script for web pages")
-        .about("It sends the events of a page to this node (`docs/browser.md`).");
+        .about("It sends the events of a page to this node (`docs/reference/browser.md`).");
     let client = openapi::get("/watershed-client.tgz", package)
         .named("getClientPackage", "Get the TypeScript client")
-        .about("A package for `npm install`, of this node's version (`docs/workers.md`).");
+        .about("A package for `npm install`, of this node's version (`docs/send/workers.md`).");
     openapi::tagged("Ingest", [route, client])
 }
 

@@ -70,7 +70,7 @@ impl Part for Format {
 pub(super) fn routes() -> Vec<Route> {
     let route = post("/v1/sql", run)
         .named("runSql", "Run a SQL query")
-        .about("The result is streamed, and closing the connection cancels the query. An error after the first rows aborts the response, so a complete one has all rows (`docs/sql.md`).")
+        .about("The result is streamed, and closing the connection cancels the query. An error after the first rows aborts the response, so a complete one has all rows (`docs/reference/sql.md`).")
         .example_body(r#"{"sql": "SELECT service_name, count(*) AS n FROM events WHERE outcome = $1 GROUP BY 1", "params": ["error"]}"#);
     tagged("Query", [route])
 }

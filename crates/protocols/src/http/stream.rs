@@ -27,7 +27,7 @@ const READ_BUFFER_BYTES: usize = 4 << 10;
 pub(super) fn routes() -> Vec<Route> {
     let route = get("/v1/stream", stream)
         .named("streamEvents", "Follow events or a live query")
-        .about("The response does not end. The `id` of each event is a token from which a new request continues without a loss. A WebSocket to this address carries several subscriptions (`docs/streams.md`).")
+        .about("The response does not end. The `id` of each event is a token from which a new request continues without a loss. A WebSocket to this address carries several subscriptions (`docs/reference/streams.md`).")
         .example_query("topic=log.**&from=earliest");
     tagged("Query", [route])
 }

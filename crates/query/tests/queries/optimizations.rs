@@ -231,7 +231,7 @@ fn names_are_parsed_documented_and_measured() {
         assert_eq!(name.parse::<Optimization>().unwrap(), optimization);
         assert_contains(&unknown, name);
         assert_contains(
-            include_str!("../../../../docs/optimizations.md"),
+            include_str!("../../../../docs/internals/optimizations.md"),
             &format!("| `{name}` |"),
         );
         // That one needs a cluster, and has a benchmark of its own.

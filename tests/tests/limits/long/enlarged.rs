@@ -1,5 +1,5 @@
 //! Every operation of a tenant, with its input and the stored data enlarged in length, in
-//! count, and in both. The operations come from `docs/endpoints.md`, and their inputs from the
+//! count, and in both. The operations come from `docs/reference/endpoints.md`, and their inputs from the
 //! OpenAPI document, the protos and MCP's list of tools, so new ones join by themselves.
 
 use std::time::Duration;
@@ -308,7 +308,7 @@ async fn requests(node: &Node, scopes: &[&str], random: &mut Rng) -> Vec<(String
     let openapi =
         serde_json::from_str(&curl::get(&format!("{}/openapi.json", node.http)).body).unwrap();
     let (page, mut all) = (
-        include_str!("../../../../docs/endpoints.md").replace('`', ""),
+        include_str!("../../../../docs/reference/endpoints.md").replace('`', ""),
         Vec::new(),
     );
     for row in page.lines() {

@@ -86,7 +86,7 @@ fn cases() -> impl Iterator<Item = &'static Case> {
 
 #[test]
 fn every_route_that_reads_has_a_kind() {
-    let rows = include_str!("../../../../docs/endpoints.md").lines();
+    let rows = include_str!("../../../../docs/reference/endpoints.md").lines();
     let rows = rows.filter(|row| row.contains("` | query |") && !row.starts_with("| gRPC"));
     let mut routes = BTreeSet::from_iter(rows.filter_map(|row| row.split('`').nth(1)));
     let of_series = OF_SERIES

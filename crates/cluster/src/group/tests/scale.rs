@@ -1,6 +1,6 @@
 //! Many nodes and shards in simulated time: real Raft groups, moved by the controller's planner.
 //!
-//! `SCALE_NODES=100` gives the 1 024 shards of docs/scaling.md.
+//! `SCALE_NODES=100` gives the 1 024 shards of docs/internals/capacity.md.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

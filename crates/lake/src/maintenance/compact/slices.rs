@@ -1,5 +1,5 @@
 //! Divides the rows of a rewrite into slices of time, which become its row groups.
-//! `docs/decisions/slices.md` gives the reasons.
+//! `docs/internals/decisions/slices.md` gives the reasons.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! The rows that persons need after the retention of their type has ended.
 //!
-//! Events of other types still get their person and traits from them (`docs/persons.md`). They stay
+//! Events of other types still get their person and traits from them (`docs/reference/persons.md`). They stay
 //! until the tenant's longest retention ends: every `identify`, `alias` and `group` call, and in each
 //! file the earliest row for each pair of user and anonymous id, because the earliest link wins.
 //! They lose all values that persons do not need.

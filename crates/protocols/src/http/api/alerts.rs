@@ -23,7 +23,7 @@ pub(super) fn routes() -> Vec<Route> {
         get("/v1/rules", list).named("listRules", "List the groups of rules with their alerts"),
         post("/v1/rules", apply)
             .named("applyRules", "Create or replace groups of rules")
-            .about("Nothing is stored unless the whole file is valid (`docs/alerts.md`).")
+            .about("Nothing is stored unless the whole file is valid (`docs/reference/alerts.md`).")
             .example_body(EXAMPLE),
         post("/v1/rules/test", test)
             .named("testRules", "Evaluate rules over the past")

@@ -16,7 +16,7 @@ pub(super) fn routes() -> Vec<Route> {
     let routes = [
         get("/v1/errors", errors)
             .named("listErrors", "List the groups of exceptions")
-            .about("The default range is the last hour (`docs/errors.md`).")
+            .about("The default range is the last hour (`docs/reference/errors.md`).")
             .without(&["last", "sample"])
             .example_query("since=1d&persons=true"),
         get("/v1/errors/{fingerprint}", error)
@@ -32,7 +32,7 @@ pub(super) fn routes() -> Vec<Route> {
             .example_body(r#"{"into": "0123456789abcdef"}"#),
         get("/v1/logs/patterns", log_patterns)
             .named("listLogPatterns", "List the patterns of log messages")
-            .about("The default range is the last hour (`docs/logs.md`).")
+            .about("The default range is the last hour (`docs/reference/logs.md`).")
             .without(&["status", "persons", "last"])
             .example_query("q=level:>=warn&since=1h"),
     ];
@@ -49,7 +49,7 @@ struct Group {
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 struct Options {
-    /// A search, such as `service_name:cart level:>=warn "timed out"` (`docs/search.md`).
+    /// A search, such as `service_name:cart level:>=warn "timed out"` (`docs/reference/search.md`).
     q: String,
     since: String,
     from: String,

@@ -29,7 +29,7 @@ pub(super) fn routes() -> Vec<Route> {
     let routes = [
         post("/v1/panels", panels)
             .named("runPanels", "Run the queries of panels")
-            .about("The response has a line for each panel as it finishes. The default range is the last hour (`docs/dashboards.md`).")
+            .about("The response has a line for each panel as it finishes. The default range is the last hour (`docs/reference/dashboards.md`).")
             .example_body(r#"{"since": "1h", "panels": [
                 {"query": {"search": "level:error", "by": "service_name"}},
                 {"query": {"sql": "SELECT service_name, count(*) AS n FROM events GROUP BY 1"}, "display": "table"}

@@ -29,7 +29,7 @@ pub(super) fn routes() -> Vec<Route> {
                 "getLargest",
                 "List the largest attributes, log patterns and metrics",
             )
-            .about("They are estimated for the last 24 hours (`docs/usage.md`)."),
+            .about("They are estimated for the last 24 hours (`docs/reference/usage.md`)."),
         get("/v1/policies", list)
             .named("listPolicies", "List the defaults and the stored policies"),
         post("/v1/policy/preview", preview)
@@ -38,7 +38,7 @@ pub(super) fn routes() -> Vec<Route> {
             .example_body(EXAMPLE),
         post("/v1/policy", apply)
             .named("applyPolicy", "Create or replace the tenant's policy")
-            .about("All nodes obey it within seconds (`docs/policies.md`).")
+            .about("All nodes obey it within seconds (`docs/reference/policies.md`).")
             .example_body(EXAMPLE),
         get("/v1/policy", read)
             .named("getPolicy", "Get the tenant's policy")

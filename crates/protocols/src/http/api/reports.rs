@@ -14,15 +14,15 @@ pub(super) fn routes() -> Vec<Route> {
     let routes = [
         get("/v1/outliers", outliers)
             .named("findOutliers", "Find the fields that set some events apart")
-            .about("The default range is the last hour (`docs/services.md`).")
+            .about("The default range is the last hour (`docs/reference/traces.md`).")
             .example_query("q=is_request:true&selection=duration_ms:>1s"),
         get("/v1/web-vitals", web_vitals)
             .named("getWebVitals", "Get the 75th percentile of each web vital")
-            .about("The default range is the last hour (`docs/browser.md`).")
+            .about("The default range is the last hour (`docs/reference/browser.md`).")
             .example_query("since=1d&by=http_route"),
         get("/v1/persons", persons)
             .named("listPersons", "List the most recently seen persons")
-            .about("The default range is the last hour (`docs/persons.md`).")
+            .about("The default range is the last hour (`docs/reference/persons.md`).")
             .example_query("since=14d"),
         post("/v1/search/sessions", sessions)
             .named("searchSessions", "List the 100 most recently active sessions")
@@ -38,7 +38,7 @@ macro_rules! request {
         #[derive(Default, Deserialize, JsonSchema)]
         #[serde(default, deny_unknown_fields)]
         struct $name {
-            /// A search, such as `service_name:cart level:>=warn "timed out"` (`docs/search.md`).
+            /// A search, such as `service_name:cart level:>=warn "timed out"` (`docs/reference/search.md`).
             q: String,
             since: String,
             from: String,

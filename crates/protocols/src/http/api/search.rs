@@ -25,7 +25,7 @@ pub(super) fn routes() -> Vec<Route> {
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 struct Options {
-    /// A search, such as `service_name:cart level:>=warn "timed out"` (`docs/search.md`).
+    /// A search, such as `service_name:cart level:>=warn "timed out"` (`docs/reference/search.md`).
     q: String,
     since: String,
     from: String,

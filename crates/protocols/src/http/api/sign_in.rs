@@ -1,4 +1,4 @@
-//! The console's calls to sign a person in and out (`docs/sign-in.md`).
+//! The console's calls to sign a person in and out (`docs/operate/sign-in.md`).
 
 use std::net::SocketAddr;
 

@@ -1,4 +1,4 @@
-//! Service figures, the service map, the trace list and the trace tree (`docs/services.md`).
+//! Service figures, the service map, the trace list and the trace tree (`docs/reference/traces.md`).
 
 use axum::extract::State;
 use schemars::JsonSchema;
@@ -21,7 +21,7 @@ pub(super) fn routes() -> Vec<Route> {
     let routes = [
         get("/v1/services", services)
             .named("listServices", "Get the rate, errors and latency of services")
-            .about("With `service`, the groups are its operations. The default range is the last hour (`docs/services.md`).")
+            .about("With `service`, the groups are its operations. The default range is the last hour (`docs/reference/traces.md`).")
             .without(&["sort", "limit", "whole"])
             .example_query("since=1h"),
         get("/v1/services/map", map)
@@ -43,7 +43,7 @@ pub(super) fn routes() -> Vec<Route> {
 #[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 struct Options {
-    /// A search, such as `service_name:cart level:>=warn "timed out"` (`docs/search.md`).
+    /// A search, such as `service_name:cart level:>=warn "timed out"` (`docs/reference/search.md`).
     q: String,
     since: String,
     from: String,

@@ -17,7 +17,7 @@ use crate::http::sources::IngestReceipt;
 
 const ABOUT: &str = "The response comes when the events are durable. Invalid records are listed in \
     it and the others are stored; if no record is valid, the status is 400. Members that have no column \
-    are kept in a JSON column (`docs/sources.md`).";
+    are kept in a JSON column (`docs/reference/sources.md`).";
 
 #[derive(Clone, Copy)]
 struct Format {
@@ -58,12 +58,12 @@ const FORMATS: [Format; 8] = [
     Format {
         source: "cdc", id: "sendChanges", summary: "Send changes of a database",
         record: "DatabaseChange", members: &members::CHANGE,
-        also: Also::Foreign("A record of Debezium or wal2json (`docs/databases.md`)."),
+        also: Also::Foreign("A record of Debezium or wal2json (`docs/send/databases.md`)."),
     },
     Format {
         source: "workers_tail", id: "sendWorkersTail", summary: "Send the items of a Cloudflare Tail Worker",
         record: "", members: &[],
-        also: Also::Foreign("An item of [`tail()`](https://developers.cloudflare.com/workers/runtime-apis/handlers/tail/), an event of `tailStream()`, or a record of Logpush (`docs/workers.md`)."),
+        also: Also::Foreign("An item of [`tail()`](https://developers.cloudflare.com/workers/runtime-apis/handlers/tail/), an event of `tailStream()`, or a record of Logpush (`docs/send/workers.md`)."),
     },
     Format {
         source: "web_vitals", id: "sendVitals", summary: "Send web vitals",

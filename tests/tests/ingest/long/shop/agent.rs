@@ -1,10 +1,10 @@
-//! The calls of `docs/agents.md`, in the real shop.
+//! The calls of `docs/use/agents.md`, in the real shop.
 
 use serde_json::{Value, json};
 use watershed_tests::mcp::{self, Outcome};
 use watershed_tests::server::Server;
 
-const PAGE: &str = include_str!("../../../../../docs/agents.md");
+const PAGE: &str = include_str!("../../../../../docs/use/agents.md");
 const RESULTS_BYTES_MAX: usize = 40_000;
 
 pub(super) fn documented_calls_find_the_slow_credit_check(server: &Server) {

@@ -7,7 +7,7 @@ use watershed_client::Client;
 use watershed_tests::server::Server;
 use watershed_tests::{curl, number, texts};
 
-/// The definition of `docs/browser.md`.
+/// The definition of `docs/reference/browser.md`.
 const FINAL_VITALS: &str = "(SELECT *, row_number() OVER (
       PARTITION BY vital_name, coalesce(span_id, id) ORDER BY timestamp DESC, vital_value DESC) AS age
     FROM events WHERE event_type = 'vital') WHERE age = 1";
