@@ -56,7 +56,8 @@ CH_DIALECT = {
     "time_bucket": "dateTrunc",
     "json_number": "JSONExtractFloat",
     "person_id": "actor_id",
-    "IS NULL": "= ''",
+    r"s\.is_request": "s.event_type = 'trace' AND s.parent_id = ''",
+    "is_product_event": "event_type IN ('page', 'track')",
 }
 
 

@@ -1,4 +1,4 @@
-# The OpenTelemetry Collector in front of Watershed. Untested; see docs/reference/sources.md.
+# The OpenTelemetry Collector in front of Watershed. Untested; see docs/send/opentelemetry.md.
 receivers:
   otlp:
     protocols:

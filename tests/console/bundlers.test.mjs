@@ -1,4 +1,4 @@
-/** @file Real builds of Next.js, Vite and Wrangler, with the commands of docs/reference/source-maps.md. */
+/** @file Real builds of Next.js, Vite and Wrangler, with the commands of docs/send/source-maps.md. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -16,7 +16,7 @@ import { QUIET, startWorker } from "./support/workers.mjs";
 /** @import { Server } from "./support/server.mjs" */
 
 const PACKAGES = join(TARGET, "foreign/bundlers");
-const DOCS = readFileSync(join(ROOT, "docs/reference/source-maps.md"), "utf8");
+const DOCS = readFileSync(join(ROOT, "docs/send/source-maps.md"), "utf8");
 const BUGS = ["discount", "total"];
 const PATH = `node_modules/.bin:${QUIET.PATH}`;
 const env = { ...QUIET, PATH, NEXT_TELEMETRY_DISABLED: "1", NEXT_IGNORE_INCORRECT_LOCKFILE: "1" };

@@ -117,7 +117,7 @@ test("a rule that removes the trace state leaves a caller no influence on the we
 });
 
 test("the manual's rule for health checks leaves their children, and the manual says so", async () => {
-  const manual = readFileSync(join(ROOT, "docs/reference/policies.md"), "utf8");
+  const manual = readFileSync(join(ROOT, "docs/operate/policies.md"), "utf8");
   const [, where, share] = /name: health checks, where: "(.*)", sample: ([\d.]+)/.exec(manual);
   await post("health", "policy", { rules: [{ name: "health checks", where, sample: Number(share) }] });
   const ids = times(500, randomId);

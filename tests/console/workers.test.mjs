@@ -11,7 +11,8 @@ import { buildShop, bundle, EXAMPLE, QUIET, startWorker } from "./support/worker
 const { page, close } = await startBrowser();
 after(close);
 const { shop, dist } = await buildShop();
-const manual = readFileSync(join(ROOT, "docs/send/workers.md"), "utf8");
+const PAGES = ["docs/send/workers.md", "docs/send/worker-recipes.md"];
+const manual = PAGES.map((name) => readFileSync(join(ROOT, name), "utf8")).join("");
 const named = (name, length) => Array.from({ length }, (_, number) => name + number);
 const [BUYERS, GUESTS, SLOW, EXPIRED] = [named("ada", 3), named("guest", 2), named("slow", 4), named("expired", 3)];
 

@@ -1,4 +1,4 @@
-"""Recognises the differences that the table "Corrected results" in docs/upgrades/README.md lists.
+"""Recognises the differences that the table in docs/upgrades/corrected-results.md lists.
 
 The table says what was corrected, and after which release. This file adds only how the test finds each row.
 """
@@ -7,7 +7,7 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/upgrades/README.md"
+PAGES = Path(__file__).resolve().parents[2] / "docs/upgrades"
 VALUES = "(rows|null)"
 # For the first cell of each row, pairs of patterns: for `RELEASE PROTOCOL TENANT: STATEMENT`, and for the start of a difference.
 PATTERNS: dict[str, list[tuple[str, str]]] = {
@@ -99,7 +99,8 @@ class Correction:
 
 def read(releases: list[str]) -> list[Correction]:
     """The rows of the table. `releases` starts with the oldest."""
-    section = PAGE.read_text().split("\n## Corrected results\n")[1].split("\n## ")[0]
-    rows = re.findall(r"^\| (.+?) \| `(\w{7})` \| ", section, re.MULTILINE)
+    versions = re.findall(r"`(\w{7})` \| \[From (.+?)\]", (PAGES / "README.md").read_text())
+    commits = {version: commit for commit, version in versions}
+    rows = re.findall(r"^\| (.+?) \| ((?:early )?[\d.]+) \| ", (PAGES / "corrected-results.md").read_text(), re.MULTILINE)
     assert sorted(form for form, _ in rows) == sorted(PATTERNS), f"only in the table, or only here: {set(dict(rows)) ^ set(PATTERNS)}"
-    return [Correction(form, releases[: releases.index(last) + 1]) for form, last in rows]
+    return [Correction(form, releases[: releases.index(commits[last]) + 1]) for form, last in rows]

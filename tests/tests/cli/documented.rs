@@ -1,6 +1,8 @@
 //! Runs the commands of the README, the docs and `--help`, and the released client's examples.
 //! Needs root, to create namespaces.
 
+mod long;
+
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -8,6 +10,8 @@ use watershed_test_support::walk;
 use watershed_tests::target;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+/// Needs three hosts and a bucket, so a long test follows it.
+const PRODUCTION: &str = "docs/start/production.md";
 /// An indented paragraph that starts with one of these is a script.
 const PROGRAMS: &[&str] = &[
     "watershed ",
@@ -38,9 +42,8 @@ const NEEDS_SETUP: &[(&str, &str)] = &[
     ("events_at(", "lake_contents"),
 ];
 
-/// Returns the standard output, or the end of the messages of a script that failed.
+/// Runs a script beside one new node.
 fn run(script: &str) -> anyhow::Result<String> {
-    watershed_test_support::require_root();
     let checked = |line: &str| match NEEDS_SETUP.iter().any(|(text, _)| line.contains(text)) {
         true => format!(
             "{} --help\n",
@@ -52,6 +55,13 @@ fn run(script: &str) -> anyhow::Result<String> {
         false => format!("{line}\n"),
     };
     let script: String = script.replace("\\\n", "").lines().map(checked).collect();
+    run_after("documented.sh", &script)
+}
+
+/// Returns the standard output, or the end of the messages of a script that failed. `setup` is a
+/// file in `tests/foreign`, with its arguments.
+fn run_after(setup: &str, script: &str) -> anyhow::Result<String> {
+    watershed_test_support::require_root();
     let (dir, target, path) = (
         tempfile::tempdir()?,
         target(),
@@ -68,7 +78,7 @@ fn run(script: &str) -> anyhow::Result<String> {
             "-c",
         ])
         .arg(format!(
-            "source '{ROOT}/tests/foreign/documented.sh' >&2\n{script}\nexit"
+            "source '{ROOT}/tests/foreign/'{setup} >&2\n{script}\nexit"
         ))
         .env_clear()
         .env(
@@ -94,8 +104,9 @@ fn run(script: &str) -> anyhow::Result<String> {
 
 /// Writes the files that the docs expect a reader to have.
 fn write_named_files(dir: &Path) -> anyhow::Result<()> {
-    let tls = rcgen::generate_simple_self_signed(["localhost".to_owned()])?;
-    let page = std::fs::read_to_string(Path::new(ROOT).join("docs/reference/policies.md"))?;
+    let tls =
+        rcgen::generate_simple_self_signed(["localhost", "events.example.com"].map(String::from))?;
+    let page = std::fs::read_to_string(Path::new(ROOT).join("docs/operate/policies.md"))?;
     let policy = page
         .split("```")
         .find_map(|block| block.strip_prefix("yaml"));
@@ -144,14 +155,29 @@ fn assert_all_run(scripts: impl Iterator<Item = String>) {
 }
 
 #[test]
-fn readme_stores_and_finds_a_span() {
-    let output = run(&script_of(&Path::new(ROOT).join("README.md"))).unwrap();
+fn readme_shows_the_result_of_its_example() {
+    let page = Path::new(ROOT).join("README.md");
+    let output = run(&script_of(&page)).unwrap();
+    let text = std::fs::read_to_string(page).unwrap();
+    let shown = text
+        .split("```")
+        .find_map(|block| block.strip_prefix("text"));
+    assert!(output.ends_with(shown.unwrap()), "{output}");
+}
+
+#[test]
+fn guide_stores_and_finds_a_span() {
+    let output = run(&script_of(
+        &Path::new(ROOT).join("docs/send/opentelemetry.md"),
+    ))
+    .unwrap();
     assert!(output.contains(",hello,"), "{output}");
 }
 
 #[test]
 fn commands_in_the_docs_run() {
-    let pages = walk(&Path::new(ROOT).join("docs"));
+    let mut pages = walk(&Path::new(ROOT).join("docs"));
+    pages.retain(|page| !page.ends_with(PRODUCTION));
     // A reader who has followed a page can still manage the node.
     assert_all_run(pages.iter().map(|page| match script_of(page) {
         script if script.contains("keys create") => script + "watershed keys list\n",
@@ -244,32 +270,5 @@ fn examples_of_the_released_client_run() {
         "running deletions: 0",
     ] {
         assert!(output.contains(expected), "{expected}: {output}");
-    }
-}
-
-mod long {
-    use super::*;
-
-    #[test]
-    fn examples_in_the_help_run() {
-        let section = |arguments: &[&str], title: &str| -> Vec<String> {
-            let output = Command::new(watershed_tests::binary())
-                .args(arguments)
-                .output()
-                .unwrap();
-            let help = String::from_utf8(output.stdout).unwrap();
-            let lines = help.lines().skip_while(|line| *line != title).skip(1);
-            lines
-                .take_while(|line| line.starts_with("  "))
-                .map(|line| line.trim().to_owned())
-                .collect()
-        };
-        let commands = section(&["--help"], "Commands:");
-        let names = commands.iter().filter_map(|line| line.split(' ').next());
-        assert_all_run(
-            names
-                .chain(["--help"])
-                .map(|name| section(&[name, "--help"], "Examples:").join("\n")),
-        );
     }
 }

@@ -1,4 +1,4 @@
-//! The first event in other languages: the README's variables, and the documented gRPC subscription.
+//! The first event in other languages: the documented variables and gRPC subscription.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -30,11 +30,11 @@ fn shell(script: &str) -> Command {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn variables_of_the_readme_work_with_stock_sdks() {
+async fn documented_variables_work_with_stock_sdks() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &[]);
-    let variables =
-        documented("README.md", "export OTEL_").replace("http://127.0.0.1:4318", &server.http);
+    let variables = documented("docs/send/opentelemetry.md", "export OTEL_")
+        .replace("http://127.0.0.1:4318", &server.http);
     let python = r#"opentelemetry-instrument python -c 'from opentelemetry import trace; trace.get_tracer("t").start_span("python").end()'"#;
     let node = r#"OTEL_NODE_RESOURCE_DETECTORS=env node -e 'const sdk = new (require("@opentelemetry/sdk-node").NodeSDK)(); sdk.start();
         require("@opentelemetry/api").trace.getTracer("t").startSpan("node").end(); sdk.shutdown()'"#;
