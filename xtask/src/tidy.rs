@@ -4,6 +4,7 @@ mod boundaries;
 mod cycles;
 mod futures;
 mod layers;
+mod manual;
 mod properties;
 mod prose;
 mod walks;
@@ -37,7 +38,7 @@ pub(crate) fn faults(root: &Path) -> anyhow::Result<Vec<String>> {
         manifests.insert(layer.name, manifest);
     }
     faults.extend(boundaries::dependency_faults(&manifests));
-    let mut sources = Vec::new();
+    let (mut sources, mut pages) = (Vec::new(), BTreeMap::new());
     for file in text_files(root)? {
         let name = file.strip_prefix(root)?.display().to_string();
         let text = fs::read_to_string(&file)?;
@@ -50,10 +51,15 @@ pub(crate) fn faults(root: &Path) -> anyhow::Result<Vec<String>> {
         if name != TERMS_FILE {
             faults.extend(prose::violations(root, &name, &text));
         }
+        faults.extend(manual::dead_paths(root, &name, &text));
         if name.ends_with(".rs") {
             sources.push((name, text));
+        } else if let Some(page) = name.strip_prefix("docs/") {
+            pages.insert(page.to_owned(), text);
         }
     }
+    faults.extend(manual::faults(&pages));
+    faults.extend(manual::dead_released_links(root));
     let mut crates = BTreeMap::<_, Vec<_>>::new();
     for (name, text) in &sources {
         if let Some((folder, path)) = name.split_once("/src/") {

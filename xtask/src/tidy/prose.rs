@@ -129,7 +129,7 @@ fn has_date(prose: &str) -> bool {
         .any(|(at, _)| prose[at..].starts_with("20"))
 }
 
-fn resolves(page: &Path, link: &str) -> bool {
+pub(super) fn resolves(page: &Path, link: &str) -> bool {
     let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
     let target = if path.is_empty() {
         page.to_owned()
