@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use parquet::basic::ConvertedType;
+use parquet::bloom_filter::Sbbf;
 use parquet::file::metadata::{ParquetMetaData, RowGroupMetaData};
 use parquet::file::statistics::Statistics;
 use watershed_schema::Column;
@@ -13,6 +14,8 @@ use crate::{FileFilter, FileToRead, Lake, LakeError, Pinned};
 
 /// Each value is a request for each row group.
 const PROBED_VALUES_MAX: usize = 8;
+/// For a list of traces, whole filters are read. More ids would pass most of them by chance.
+const PROBED_TRACES_MAX: usize = 1_024;
 
 /// A row group.
 #[derive(Clone, Debug)]
@@ -109,26 +112,38 @@ impl Pinned {
         }));
         // The filter of a single row group has already let the file pass.
         let ids = Wanted::of(if kept.len() > 1 { &filter.ids } else { &[] });
-        let (mut probes, mut blocks) = (Vec::new(), Vec::new());
-        for wanted in ids.iter().filter(|of| of.values.len() <= PROBED_VALUES_MAX) {
+        let (mut probes, mut ranges) = (Vec::new(), Vec::new());
+        for wanted in &ids {
+            let is_whole = match wanted.values.len() {
+                count if count <= PROBED_VALUES_MAX => false,
+                ..=PROBED_TRACES_MAX if wanted.column == Column::TraceId => true,
+                _ => continue,
+            };
             for (at, group) in groups().filter(|(at, _)| kept[*at]) {
                 let stored = bloom::range_in(group.columns(), wanted.column);
                 if let Some((start, count)) = stored.and_then(|of| blocks_of(&footer, &of)) {
-                    probes.push((at, wanted));
-                    blocks.extend(wanted.values.iter().map(|value| {
-                        let from = start + value.block(count) * BLOCK_BYTES as u64;
-                        from..from + BLOCK_BYTES as u64
-                    }));
+                    let byte = |block: u64| start + block * BLOCK_BYTES as u64;
+                    let blocks = wanted.values.iter().map(|value| value.block(count));
+                    match is_whole {
+                        true => ranges.push(start..byte(count.into())),
+                        false => ranges.extend(blocks.map(|block| byte(block)..byte(block + 1))),
+                    }
+                    probes.push((at, wanted, is_whole));
                 }
             }
         }
-        if !blocks.is_empty() {
-            let blocks = self.reader(&file.path, file.size)?.read(&blocks).await?;
-            let mut blocks = blocks.iter();
-            for (at, wanted) in probes {
-                let probed = wanted.values.iter().zip(&mut blocks);
-                let found = probed.filter(|(value, block)| value.may_be_in_block(block));
-                kept[at] &= found.count() > 0;
+        if !ranges.is_empty() {
+            let parts = self.reader(&file.path, file.size)?.read(&ranges).await?;
+            let mut parts = parts.iter();
+            for (at, wanted, is_whole) in probes {
+                kept[at] &= if is_whole {
+                    let whole = parts.next().map(|blocks| Sbbf::new(blocks));
+                    wanted.may_be_in([whole.as_ref()].into_iter())
+                } else {
+                    let probed = wanted.values.iter().zip(&mut parts);
+                    let found = probed.filter(|(value, block)| value.may_be_in_block(block));
+                    found.count() > 0
+                };
             }
         }
         Ok(kept)

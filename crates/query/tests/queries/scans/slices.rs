@@ -95,6 +95,13 @@ async fn short_ranges_searches_and_lookups_read_only_their_slices() {
             ),
             &[1],
         ),
+        (
+            format!(
+                "SELECT id FROM events WHERE trace_id IN ('{}') ORDER BY id",
+                Vec::from_iter((35..60).chain([140]).map(trace)).join("', '")
+            ),
+            &[1, 3],
+        ),
     ] {
         let table = Table::of_traces(ROWS).await;
         let expected = run(&table.engine(Optimization::ALL), &sql)
