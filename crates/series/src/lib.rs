@@ -18,6 +18,7 @@ mod points;
 mod replicas;
 mod stored;
 mod targets;
+mod vocabulary;
 mod writers;
 
 pub use describer::Describer;
@@ -30,3 +31,4 @@ pub use piece::Origin;
 pub use points::{Point, Points};
 pub use stored::{SeriesColumns, Stored, TARGET_INFO, is_selected, is_stale};
 pub use targets::{TARGET_STEP_S, Targets, target_series};
+pub use vocabulary::Vocabulary;

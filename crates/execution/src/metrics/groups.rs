@@ -17,8 +17,8 @@ use crate::QueryError;
 use crate::runtime::BATCH_ROWS_MAX;
 use crate::series_cache::Cached;
 
-/// The rows of a part. It limits the memory for a metric with any number of series.
-const PART_ROWS: usize = 1 << 15;
+/// The rows that are indexed at once. It limits the memory for a metric with any number of series.
+const PIECE_ROWS: usize = 1 << 15;
 /// The name changes most often, so it comes first and limits the search in the other columns.
 pub(super) const NAME_COLUMNS: [Column; 5] = [
     Column::MetricName,
@@ -36,24 +36,24 @@ type Found = (u128, Arc<Metric>, Vec<Range<usize>>);
 /// The rows of a metric in a source.
 pub(super) struct Group {
     pub(super) metric: KnownMetric,
-    pub(super) parts: Vec<Vec<Range<usize>>>,
+    pub(super) pieces: Vec<Vec<Range<usize>>>,
 }
 
-/// Divides rows into parts of at most [`PART_ROWS`].
-pub(super) fn parts(ranges: Vec<Range<usize>>) -> Vec<Vec<Range<usize>>> {
-    let (mut parts, mut before) = (Vec::<Vec<_>>::new(), 0);
+/// Divides rows into pieces of at most [`PIECE_ROWS`].
+pub(super) fn pieces(ranges: Vec<Range<usize>>) -> Vec<Vec<Range<usize>>> {
+    let (mut pieces, mut before) = (Vec::<Vec<_>>::new(), 0);
     for mut rows in ranges {
         while !rows.is_empty() {
-            let count = rows.len().min(PART_ROWS - before % PART_ROWS);
-            parts.resize_with(before / PART_ROWS + 1, Vec::new);
-            parts[before / PART_ROWS].push(rows.start..rows.start + count);
+            let count = rows.len().min(PIECE_ROWS - before % PIECE_ROWS);
+            pieces.resize_with(before / PIECE_ROWS + 1, Vec::new);
+            pieces[before / PIECE_ROWS].push(rows.start..rows.start + count);
             before += count;
             rows.start += count;
         }
     }
-    parts.iter_mut().for_each(Vec::shrink_to_fit);
-    parts.shrink_to_fit();
-    parts
+    pieces.iter_mut().for_each(Vec::shrink_to_fit);
+    pieces.shrink_to_fit();
+    pieces
 }
 
 /// The end of the rows that have the [`NAME_COLUMNS`] of `row`, at most `end`.
@@ -100,11 +100,11 @@ impl Reader {
             let (known, bytes) = (self.cached(key), metric.bytes());
             Group {
                 metric: known.unwrap_or_else(|| self.cache(key, metric, bytes)),
-                parts: parts(rows),
+                pieces: pieces(rows),
             }
         }));
-        let parts = groups.iter().flat_map(|group| &group.parts);
-        let bytes = parts.map(|rows| 2 * size_of_val(rows) + size_of_val(&rows[..]));
+        let pieces = groups.iter().flat_map(|group| &group.pieces);
+        let bytes = pieces.map(|rows| 2 * size_of_val(rows) + size_of_val(&rows[..]));
         let bytes = size_of_val(&groups[..]) + bytes.sum::<usize>();
         Ok(self.cache(source.key(), groups, bytes))
     }

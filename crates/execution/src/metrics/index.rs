@@ -24,6 +24,8 @@ use crate::series_cache::Cached;
 const RUN_ROWS: u16 = 256;
 /// A part of a file gets an index of its labels if it has this many rows for each series.
 const INDEXED_ROWS_MIN: usize = 4;
+/// Pieces are joined until they have this many series or runs, because most have the same labels.
+const JOINED_SERIES_MIN: usize = 8_192;
 /// The rows of a batch of labels and resources.
 pub(super) const WIDE_BATCH_ROWS: usize = 256;
 /// OTLP's flag for a point without a value.
@@ -105,18 +107,54 @@ impl Reader {
         self.cached(part_key(source, rows, detail))
     }
 
-    /// Reads the series in a part of a source's rows.
+    /// The part that describes the first of these pieces of a source's rows, and perhaps further ones.
     pub(super) async fn part(
+        &self,
+        source: &Source,
+        pieces: &[Vec<Range<usize>>],
+        detail: Detail,
+    ) -> Result<Arc<Cached<Part>>, QueryError> {
+        let key = part_key(source.key(), &pieces[0], detail);
+        let cached = |key, part: Part| {
+            let bytes = part.bytes();
+            self.cache(key, part, bytes)
+        };
+        if let Some(part) = self.cached(key) {
+            return Ok(part);
+        }
+        if let Some(part) = self.state(source, key).await {
+            return Ok(cached(key, part));
+        }
+        let _turn = self.builds.acquire().await;
+        let (held, mut parts, mut size) = (self.hold("the series of a metric"), Vec::new(), 0);
+        for rows in pieces {
+            let part = self.read_piece(source, rows, detail).await?;
+            if matches!(part.series, Members::Shared(_)) {
+                let alone = cached(part_key(source.key(), rows, detail), part);
+                if parts.is_empty() {
+                    return Ok(alone);
+                }
+                break;
+            }
+            self.resize(&held, held.size() + part.bytes())?;
+            size += part.count().max(part.runs.len());
+            parts.push(part);
+            if size >= JOINED_SERIES_MIN {
+                break;
+            }
+        }
+        let (part, rows) = (Part::joined(parts), pieces[0].iter().map(Range::len).sum());
+        self.resize(&held, 2 * part.bytes())?;
+        self.keep_state(source, key, rows, &part).await;
+        Ok(cached(key, part))
+    }
+
+    async fn read_piece(
         &self,
         source: &Source,
         rows: &[Range<usize>],
         detail: Detail,
-    ) -> Result<Arc<Cached<Part>>, QueryError> {
-        let key = part_key(source.key(), rows, detail);
-        if let Some(part) = self.state::<Part>(source, key).await {
-            let bytes = part.bytes();
-            return Ok(self.cache(key, part, bytes));
-        }
+    ) -> Result<Part, QueryError> {
         let (held, mut found) = (self.hold("the series of a metric"), Found::default());
         let count: usize = rows.iter().map(Range::len).sum();
         self.resize(&held, 2 * count * size_of::<Entry>())?;
@@ -133,13 +171,11 @@ impl Reader {
         } else {
             Members::Shared(series)
         };
-        let part = Part { series, runs };
-        let bytes = part.bytes();
-        if is_indexed {
-            self.resize(&held, 2 * bytes)?;
-            self.keep_state(source, key, count, &part).await;
-        }
-        Ok(self.cache(key, part, bytes))
+        Ok(Part {
+            series,
+            runs,
+            pieces: 1,
+        })
     }
 
     /// A series of a part, shared with the other parts that have it.

@@ -9,13 +9,13 @@ use futures::{FutureExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
 use watershed_promql::{Label, Labels, Matcher, NAME, Selector};
 use watershed_schema::Column;
-use watershed_series::{Cardinality, Census, Metadata, Metric, Stored, TARGET_INFO, is_selected};
+use watershed_series::{Cardinality, Census, Metadata, Metric, Stored, Vocabulary, is_selected};
 
 use super::columns::Texts;
 use super::index::WIDE_BATCH_ROWS;
-use super::load::{may_select_target, name_in};
+use super::load::may_select_target;
 use super::part::{Members, Part};
-use super::reader::Reader;
+use super::reader::{Reader, name_in};
 use super::source::Source;
 use super::{Charged, Listing, Pending, spans};
 use crate::QueryError;
@@ -97,10 +97,8 @@ impl Seen {
         let matchers = &selector.matchers[..];
         let within = part.within((selector.from_ms, selector.to_ms));
         if may_select_target(matchers) {
-            for at in &within {
-                if let (sender, Some(labels)) = part.resource(*at)
-                    && self.senders.insert(sender)
-                {
+            for (sender, labels) in part.targets(&within) {
+                if self.senders.insert(sender) {
                     let added =
                         is_selected(labels, matchers).then(|| tally.add_series(labels.clone()));
                     allow(
@@ -160,13 +158,21 @@ async fn list<T: Tally>(
             reader.resize(&memory, bytes)
         };
         let (take, tally, memory, seen) = (&take, &tally, &memory, &seen);
-        let is_named = !matches!(name_in(matchers), "" | TARGET_INFO);
+        let is_of_words = tally.lock().as_words().is_some();
         let is_of_names = matchers.is_empty() && tally.lock().is_of_names();
         let visit = |source: Source| {
             async move {
-                if is_named {
-                    let wants = |metric: &Metric| metric.may_match(matchers);
-                    return reader.each_part(&source, &wants, take).await.map(drop);
+                if !reader.may_have(&source, matchers).await {
+                    return Ok(());
+                }
+                let known = match is_of_words && source.is_within(range_ms) {
+                    true if is_of_names => reader.known_vocabulary(&source, matchers).await,
+                    true => reader.vocabulary(&source, matchers).await?,
+                    false => None,
+                };
+                let added = known.and_then(|all| tally.lock().as_words()?.merge(&all.value));
+                if let Some(bytes) = added {
+                    return reader.resize(memory, memory.size() + bytes);
                 }
                 // Most names need no series. One resource is enough for the name `target_info`.
                 let has_resource = !seen.lock().senders.is_empty();
@@ -183,7 +189,7 @@ async fn list<T: Tally>(
                     && source.is_within(range_ms)
                     && (has_resource || is_verbatim().await?))
                 {
-                    return reader.each_summary(&source, take).await;
+                    return reader.each_listed(&source, matchers, take).await;
                 }
                 let wants = |metric: &Metric| {
                     let name = metric
@@ -240,11 +246,20 @@ struct Words {
 
 impl Words {
     fn add(&mut self, name: &str, value: &str) -> usize {
-        let word = match &self.label {
-            Some(label) if label == name => value,
-            Some(_) => return 0,
-            None => name,
-        };
+        match &self.label {
+            Some(label) if label == name => self.insert(value),
+            Some(_) => 0,
+            None => self.insert(name),
+        }
+    }
+
+    /// Returns the memory that it has added; `None` if the vocabulary lacks its words.
+    fn merge(&mut self, all: &Vocabulary) -> Option<usize> {
+        let words = all.words(self.label.as_deref())?;
+        Some(words.into_iter().map(|word| self.insert(word)).sum())
+    }
+
+    fn insert(&mut self, word: &str) -> usize {
         if self.found.contains(word) {
             return 0;
         }
@@ -346,7 +361,7 @@ pub fn metadata(reader: Arc<Reader>, listing: Listing) -> Pending<Descriptions> 
                 if is_selected && seen.lock().insert(group.metric.key) {
                     wanted.extend(
                         group
-                            .parts
+                            .pieces
                             .first()
                             .and_then(|rows| Some((rows.first()?.start, &group.metric.value))),
                     );

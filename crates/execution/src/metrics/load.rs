@@ -18,7 +18,7 @@ use watershed_series::{
 
 use super::columns::{Texts, numbers, times, value};
 use super::part::Part;
-use super::reader::{Reader, Wanted};
+use super::reader::{Reader, Wanted, name_in};
 use super::spans;
 use crate::QueryError;
 use crate::runtime::BATCH_ROWS_MAX;
@@ -27,15 +27,6 @@ use crate::runtime::BATCH_ROWS_MAX;
 const SERIES_BYTES: usize = 256;
 /// The rows of a batch of histograms.
 const DISTRIBUTION_BATCH_ROWS: usize = 1024;
-
-/// The metric that matchers name, if they name one.
-pub(super) fn name_in(matchers: &[Matcher]) -> &str {
-    let of_name = matchers.iter().filter(|matcher| matcher.name() == NAME);
-    of_name
-        .filter_map(Matcher::equals)
-        .next()
-        .unwrap_or_default()
-}
 
 pub(super) fn may_select_target(matchers: &[Matcher]) -> bool {
     (matchers.iter()).all(|matcher| matcher.name() != NAME || matcher.matches(TARGET_INFO))

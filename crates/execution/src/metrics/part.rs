@@ -1,11 +1,13 @@
 //! The series in a part of a source's rows, and the rows of each.
 
 use std::borrow::Cow;
+use std::collections::HashSet;
 use std::ops::Range;
 use std::sync::Arc;
 
+use foldhash::fast::RandomState;
 use serde::{Deserialize, Serialize};
-use watershed_promql::{Labels, Matcher};
+use watershed_promql::{Label, Labels, Matcher};
 use watershed_series::{LabelIndex, Stored};
 
 use crate::series_cache::Cached;
@@ -17,6 +19,8 @@ pub(super) struct Part {
     pub(super) series: Members,
     /// In the order of the rows.
     pub(super) runs: Vec<Run>,
+    /// The number of consecutive pieces of rows that it describes.
+    pub(super) pieces: usize,
 }
 
 /// The series of a part, by their position.
@@ -58,6 +62,29 @@ impl Run {
 }
 
 impl Part {
+    /// Consecutive parts as one, which has each distinct label once.
+    pub(super) fn joined(mut parts: Vec<Self>) -> Self {
+        if parts.len() == 1 {
+            return parts.remove(0);
+        }
+        let (mut all, mut runs) = (Vec::new(), Vec::new());
+        for part in &parts {
+            let before = u16::try_from(all.len()).expect("invariant: a part has fewer series");
+            runs.extend(part.runs.iter().map(|run| Run {
+                series: before + run.series,
+                ..*run
+            }));
+            all.extend((0..part.count()).map(|at| (part.key(at), part.stored(at))));
+        }
+        runs.shrink_to_fit();
+        let all = Vec::from_iter(all.iter().map(|(key, stored)| (*key, &**stored)));
+        Self {
+            series: Members::Indexed(Box::new(LabelIndex::new(&all))),
+            runs,
+            pieces: parts.len(),
+        }
+    }
+
     pub(super) fn count(&self) -> usize {
         match &self.series {
             Members::Indexed(index) => index.count(),
@@ -89,6 +116,33 @@ impl Part {
             Members::Shared(all) => series.retain(|at| all[*at].value.may_match(matchers)),
         }
         series
+    }
+
+    /// Labels and series that together have the labels of the `selected` series.
+    pub(super) fn distinct(
+        &self,
+        selected: &[usize],
+        matchers: &[Matcher],
+    ) -> (Vec<&Label>, Vec<&Stored>) {
+        match &self.series {
+            Members::Indexed(index) => index.distinct(selected, matchers),
+            Members::Shared(all) => (
+                Vec::new(),
+                selected.iter().map(|at| &*all[*at].value).collect(),
+            ),
+        }
+    }
+
+    /// The distinct senders of some series that have a `target_info`, with its labels.
+    pub(super) fn targets<'a>(
+        &'a self,
+        series: &'a [usize],
+    ) -> impl Iterator<Item = (u64, &'a Labels)> {
+        let mut seen = HashSet::with_hasher(RandomState::default());
+        series.iter().filter_map(move |at| {
+            let (sender, labels) = self.resource(*at);
+            Some((sender, labels.filter(|_| seen.insert(sender))?))
+        })
     }
 
     pub(super) fn key(&self, at: usize) -> u128 {

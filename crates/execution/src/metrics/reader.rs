@@ -8,9 +8,10 @@ use datafusion::execution::memory_pool::{MemoryConsumer, MemoryPool, MemoryReser
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
-use watershed_promql::Selector;
+use tokio::sync::Semaphore;
+use watershed_promql::{Matcher, NAME, Selector};
 use watershed_schema::{Column, EventType, TenantId};
-use watershed_series::Metric;
+use watershed_series::{Metric, TARGET_INFO};
 
 use super::index::Detail;
 use super::part::{Known, Part, Run};
@@ -24,6 +25,10 @@ use crate::series_cache::{Cached, MetricSettings};
 /// The sources that are read at once, and the parts of each, so that their round trips overlap.
 const SOURCES_AT_ONCE: usize = 32;
 const PARTS_AT_ONCE: usize = 4;
+/// The parts that are built at once. Each takes a few megabytes meanwhile.
+const BUILDS_AT_ONCE: usize = 32;
+/// The most pieces of one part. They are read one after the other.
+const PART_PIECES_MAX: usize = 16;
 /// The memory of a row that has been fetched and not yet decoded.
 const FETCHED_ROW_BYTES: usize = 4;
 
@@ -31,6 +36,7 @@ const FETCHED_ROW_BYTES: usize = 4;
 pub struct Reader {
     pub(super) backend: Backend,
     pub(super) events: Arc<Events>,
+    pub(super) builds: Semaphore,
     pool: Arc<dyn MemoryPool>,
 }
 
@@ -54,6 +60,15 @@ pub(super) type Columns = fn(&[Wanted], &Selector) -> (Vec<Column>, usize);
 type Take<'a> =
     dyn FnMut(&RecordBatch, &[(&Wanted, Range<usize>)]) -> Result<(), QueryError> + Send + 'a;
 
+/// The metric that matchers name, if they name one.
+pub(super) fn name_in(matchers: &[Matcher]) -> &str {
+    let of_name = matchers.iter().filter(|matcher| matcher.name() == NAME);
+    of_name
+        .filter_map(Matcher::equals)
+        .next()
+        .unwrap_or_default()
+}
+
 impl Reader {
     /// Calls `read`, and again if rows were trimmed from the hot tier meanwhile.
     pub async fn run<T>(
@@ -70,6 +85,7 @@ impl Reader {
             match read(Arc::new(Self {
                 backend,
                 events,
+                builds: Semaphore::new(BUILDS_AT_ONCE),
                 pool,
             }))
             .await
@@ -154,8 +170,8 @@ impl Reader {
             .value
             .iter()
             .filter(|group| wants(&group.metric.value));
-        let parts = Vec::from_iter(wanted.flat_map(|group| &group.parts));
-        self.take_parts(source, parts, Detail::Rows, take).await
+        let chunks = Vec::from_iter(wanted.flat_map(|group| group.pieces.chunks(PART_PIECES_MAX)));
+        self.take_parts(source, chunks, Detail::Rows, take).await
     }
 
     /// Calls `take` with parts that have the times of all series of a source. Each row is read once.
@@ -164,34 +180,58 @@ impl Reader {
         source: &Source,
         take: &(dyn Fn(&Part) -> Result<(), QueryError> + Sync),
     ) -> Result<(), QueryError> {
-        let parts = groups::parts(source.rows(&self.events.tenant).await?);
-        let taken = self.take_parts(source, parts.iter().collect(), Detail::Times, take);
-        taken.await.map(drop)
+        let pieces = groups::pieces(source.rows(&self.events.tenant).await?);
+        let chunks = pieces.chunks(PART_PIECES_MAX).collect();
+        self.take_parts(source, chunks, Detail::Times, take)
+            .await
+            .map(drop)
+    }
+
+    /// Calls `take` with parts that have the times of all series that the matchers select.
+    pub(super) async fn each_listed(
+        &self,
+        source: &Source,
+        matchers: &[Matcher],
+        take: &(dyn Fn(&Part) -> Result<(), QueryError> + Sync),
+    ) -> Result<(), QueryError> {
+        if matches!(name_in(matchers), "" | TARGET_INFO) {
+            return self.each_summary(source, take).await;
+        }
+        let wants = |metric: &Metric| metric.may_match(matchers);
+        self.each_part(source, &wants, take).await.map(drop)
     }
 
     async fn take_parts<T: Send>(
         &self,
         source: &Source,
-        parts: Vec<&Vec<Range<usize>>>,
+        chunks: Vec<&[Vec<Range<usize>>]>,
         detail: Detail,
         take: &(dyn Fn(&Part) -> Result<T, QueryError> + Sync),
     ) -> Result<Vec<T>, QueryError> {
         let (key, mut taken, mut missing) = (source.key(), Vec::new(), Vec::new());
-        for rows in parts {
-            match self.cached_part(key, rows, detail) {
-                Some(part) => taken.push(take(&part.value)?),
-                None => missing.push(rows),
+        for pieces in chunks {
+            match self.cached_part(key, &pieces[0], detail) {
+                Some(part) if part.value.pieces == pieces.len() => taken.push(take(&part.value)?),
+                _ => missing.push(pieces),
             }
         }
         let read = |at: usize| {
-            let rows = missing[at];
-            async move { take(&self.part(source, rows, detail).await?.value) }.boxed()
+            let (mut rest, mut taken) = (missing[at], Vec::new());
+            async move {
+                while !rest.is_empty() {
+                    let part = self.part(source, rest, detail).await?;
+                    taken.push(take(&part.value)?);
+                    rest = &rest[part.value.pieces..];
+                }
+                Ok::<_, QueryError>(taken)
+            }
+            .boxed()
         };
         let mut read = stream::iter(0..missing.len())
             .map(read)
             .buffer_unordered(PARTS_AT_ONCE);
-        while let Some(one) = read.try_next().await? {
-            taken.push(one);
+        while let Some(some) = read.try_next().await? {
+            taken.extend(some);
         }
         tokio::task::consume_budget().await;
         Ok(taken)
@@ -264,9 +304,11 @@ impl Reader {
             )?;
             Ok(wanted)
         };
-        let parts = self
-            .each_part(&source, &|metric| metric.may_match(matchers), &select)
-            .await?;
+        let wants = |metric: &Metric| metric.may_match(matchers);
+        let parts = match self.may_have(&source, matchers).await {
+            true => self.each_part(&source, &wants, &select).await?,
+            false => Vec::new(),
+        };
         let mut wanted = Vec::from_iter(parts.into_iter().flatten());
         wanted.sort_by_key(|one| one.run.rows().start);
         let mut rows = Vec::new();

@@ -51,7 +51,7 @@ impl Reader {
                 && !file.pinned.states().has(&events.tenant, mark)
             {
                 self.each_part(&source, &|_| true, &|_| Ok(())).await?;
-                self.each_summary(&source, &|_| Ok(())).await?;
+                self.vocabulary(&source, &[]).await?;
                 let (states, paths) = (file.pinned.states(), std::slice::from_ref(&file.file.path));
                 states
                     .insert(&events.tenant, mark, Bytes::new(), paths, false)

@@ -19,7 +19,7 @@ const METRICS: [[&str; 3]; 3] = [
     ["otel", "wait", "histogram"],
 ];
 
-/// Six pods, which are replaced every hour.
+/// Pods that are replaced every hour.
 struct Pods {
     cold: Cold,
     hot: Arc<Hot>,
@@ -27,17 +27,29 @@ struct Pods {
 
 impl Pods {
     async fn new(tenants: &[&str]) -> Self {
+        Self::settled(tenants, HOURS, 6, 60).await
+    }
+
+    async fn settled(tenants: &[&str], hours: i64, pods: i64, minutes: i64) -> Self {
         let (cold, hot) = (Cold::new().await, Arc::<Hot>::default());
-        for hour in 0..HOURS {
+        // A small file is settled only by a merge.
+        for (hour, half) in (0..2 * hours).map(|n| (n / 2, n % 2)) {
             for tenant in tenants {
-                let mut batch = BatchBuilder::new(TenantId::new(tenant).expect("a tenant"), 0);
-                for (pod, minute) in (0..360).map(|n| (n / 60, n % 60)) {
-                    scrape(&mut batch, tenant, 6 * hour + pod, 60 * hour + minute);
+                for minute in (half..minutes).step_by(2) {
+                    let mut batch = BatchBuilder::new(TenantId::new(tenant).expect("a tenant"), 0);
+                    for pod in 0..pods {
+                        scrape(&mut batch, tenant, pods * hour + pod, 60 * hour + minute);
+                    }
+                    hot.push(SHARD, Arc::new(batch.finish().expect("rows")));
                 }
-                hot.push(SHARD, Arc::new(batch.finish().expect("rows")));
             }
             hot.archive(&cold.lake, &[(SHARD, hot.tail(SHARD))]).await;
         }
+        let limits = CompactionLimits::default();
+        cold.lake
+            .compact(&limits, Epoch(1))
+            .await
+            .expect("compacts");
         Self { cold, hot }
     }
 
@@ -137,11 +149,16 @@ async fn label_index_selects_the_same_series_as_their_rows() {
             .await
             .without(&[Optimization::CachedStates]);
         let indexed = pods.restart(promoted).await;
+        assert_eq!(
+            listed(&indexed, "default", "", 0).await,
+            listed(&plain, "default", "", 0).await
+        );
         for selector in [
             r#"up{pod=~".*-1.?",pod!="default-11"}"#,
             r#"{"http.route"="/pay"}"#,
             r#"{http_route="",job="shop"}"#,
             r#"{le="2"}"#,
+            r#"queue_size{"http.route"="/pay",pod="default-8"}"#,
             r#"{zone="z1"}"#,
             r#"wait_bucket{le!="1",absent!~".+"}"#,
             r#"{"queue.size"}"#,
@@ -165,8 +182,10 @@ async fn after_a_restart_only_the_files_of_selected_series_are_read() {
     let mut pods = Pods::new(&["default"]).await;
     let (engine, one) = (pods.restart(&[]).await, r#"up{pod="default-7"}"#);
     let all = listed(&engine, "default", "", 0).await;
-    let samples = evaluated(&engine, one).await;
     assert_eq!(pods.cold.store.take(".parquet").len(), 3);
+    // The rows of this metric are not indexed yet, but the labels of each file are known.
+    let samples = evaluated(&pods.restart(&[]).await, one).await;
+    assert_eq!(pods.cold.store.take(".parquet").len(), 1);
     let engine = pods.restart(&[]).await;
     assert_eq!(listed(&engine, "default", "", 0).await, all);
     assert_eq!(pods.cold.store.take(".parquet").len(), 0);
@@ -178,8 +197,10 @@ async fn after_a_restart_only_the_files_of_selected_series_are_read() {
 async fn label_index_stays_with_its_tenant_and_is_erased() {
     let mut pods = Pods::new(&["default", "other"]).await;
     for (tenant, foreign) in [("default", "other"), ("other", "default")].repeat(2) {
-        let all = listed(&pods.restart(&[]).await, tenant, "up", 0).await;
-        assert!(all.contains(&format!("{tenant}-7")) && !all.contains(foreign));
+        for selector in ["up", ""] {
+            let all = listed(&pods.restart(&[]).await, tenant, selector, 0).await;
+            assert!(all.contains(&format!("{tenant}-7")) && !all.contains(foreign));
+        }
     }
     assert!(pods.has_on_disk("default-7"));
     let filter = DeleteFilter::Tenant {
@@ -193,8 +214,41 @@ async fn label_index_stays_with_its_tenant_and_is_erased() {
         .unwrap()
         .is_some()
     {}
-    let all = listed(&pods.restart(&[]).await, "default", "up", 0).await;
-    assert!(all.contains("default-8") && !all.contains("default-7"));
+    for selector in ["up", ""] {
+        let all = listed(&pods.restart(&[]).await, "default", selector, 0).await;
+        assert!(all.contains("default-8") && !all.contains("default-7"));
+    }
     pods.cold.lake.prune_disk_cache().await.unwrap();
     assert!(pods.has_on_disk("default-8") && !pods.has_on_disk("default-7"));
+}
+
+/// Each metric has two pieces of rows, all series need two parts, and the pods are too many for a vocabulary.
+#[tokio::test(flavor = "multi_thread")]
+async fn large_file_lists_and_finds_every_series() {
+    const PODS: i64 = 4_100;
+    let (mut pods, tenant) = (
+        Pods::settled(&["default"], 1, PODS, 9).await,
+        TenantId::default(),
+    );
+    let of = Listing {
+        selectors: Vec::new(),
+        from_ms: 0,
+        to_ms: HOUR_MS,
+    };
+    for _ in 0..2 {
+        let engine = pods.restart(&[]).await;
+        let names = engine.labels(&tenant, of.clone(), Some("pod".to_owned()));
+        assert_eq!(names.await.unwrap().value.len() as i64, PODS);
+        let census = engine.cardinality(&tenant, of.clone(), 1).await.unwrap();
+        // A histogram has four series, and there are three of `target_info`.
+        assert_eq!(census.value.series as i64, 6 * PODS + 3);
+        for (query, value) in [
+            ("sum(count_over_time(up[1h] @ 600))", 9 * PODS),
+            (r#"up{pod="default-1000"}"#, 1_000),
+            (r#"up{pod="default-999"}"#, 999),
+        ] {
+            let found = evaluated(&engine, query).await;
+            assert!(found.contains(&format!("values: [{value}.0")), "{found}");
+        }
+    }
 }

@@ -1,0 +1,79 @@
+//! The distinct labels of some series.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use watershed_promql::{Matcher, NAME};
+
+use crate::names;
+
+/// The memory of a name or a value, besides its text.
+const ENTRY_BYTES: usize = 64;
+const VALUES_MAX: usize = 4_096;
+/// Beyond it, every label that gets another value has too many.
+const BYTES_MAX: usize = 2 << 20;
+
+/// The names of labels, each with its values unless they are too many.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Vocabulary {
+    labels: BTreeMap<String, Option<BTreeSet<String>>>,
+    bytes: usize,
+}
+
+impl Vocabulary {
+    /// Adds a label of a series.
+    pub fn add(&mut self, name: &str, value: &str) {
+        let Some(known) = self.labels.get_mut(name) else {
+            self.bytes += 4 * ENTRY_BYTES + name.len();
+            self.labels.insert(name.to_owned(), Some(BTreeSet::new()));
+            return self.add(name, value);
+        };
+        let Some(values) = known.as_mut().filter(|values| !values.contains(value)) else {
+            return;
+        };
+        self.bytes += ENTRY_BYTES + value.len();
+        values.insert(value.to_owned());
+        if values.len() > VALUES_MAX || self.bytes > BYTES_MAX {
+            let dropped = known.take().into_iter().flatten();
+            self.bytes -= dropped.map(|one| ENTRY_BYTES + one.len()).sum::<usize>();
+        }
+    }
+
+    /// The memory that it takes.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The values of a label, or without one the names of labels. `None` if the values were too many.
+    #[must_use]
+    pub fn words(&self, label: Option<&str>) -> Option<Vec<&String>> {
+        Some(match label.map(|name| self.labels.get(name)) {
+            None => self.labels.keys().collect(),
+            Some(None) => Vec::new(),
+            Some(Some(values)) => values.as_ref()?.iter().collect(),
+        })
+    }
+
+    /// The value that the vocabulary of a matcher's series must have. A metric has several names, and
+    /// the bounds and quantiles of a series may change from one point to the next.
+    #[must_use]
+    pub fn required(matcher: &Matcher) -> Option<&str> {
+        let is_stored = ![NAME, "le", "quantile"].contains(&matcher.name());
+        matcher
+            .equals()
+            .filter(|value| is_stored && !value.is_empty())
+    }
+
+    /// Whether a matcher may select one of the series.
+    #[must_use]
+    pub fn may_match(&self, matcher: &Matcher) -> bool {
+        let has = |name: &str, value: &str| {
+            let known = self.labels.get(name);
+            known.is_some_and(|values| values.as_ref().is_none_or(|all| all.contains(value)))
+        };
+        let name = matcher.name();
+        Self::required(matcher)
+            .is_none_or(|value| has(name, value) || has(&names::label(name), value))
+    }
+}
