@@ -18,7 +18,7 @@ pub(crate) mod tenant_file;
 mod tenant_rows;
 mod tickets;
 mod used_values;
-mod words;
+pub mod words;
 
 use std::sync::Arc;
 

@@ -1,5 +1,10 @@
 //! Rice and Elias gamma codes in a stream of bits, least significant bit first.
 
+use super::tokens::load;
+
+/// Eight bytes have at least so many bits after any position in the first.
+const PEEKED_BITS: usize = 56;
+
 #[derive(Default)]
 pub(super) struct BitWriter {
     bytes: Vec<u8>,
@@ -47,24 +52,24 @@ impl BitWriter {
 
 /// Its methods return `None` when the bytes end too early.
 pub(super) struct BitReader<'a> {
-    bytes: std::slice::Iter<'a, u8>,
-    pending: u64,
-    pending_bits: u32,
+    bytes: &'a [u8],
+    read_bits: usize,
 }
 
 impl<'a> BitReader<'a> {
     pub(super) fn new(bytes: &'a [u8]) -> Self {
         Self {
-            bytes: bytes.iter(),
-            pending: 0,
-            pending_bits: 0,
+            bytes,
+            read_bits: 0,
         }
     }
 
+    #[inline]
     pub(super) fn rice(&mut self, low_bits: u32) -> Option<u64> {
         Some(self.unary()? << low_bits | self.low(low_bits)?)
     }
 
+    #[inline]
     pub(super) fn gamma(&mut self) -> Option<u64> {
         let bits = u32::try_from(self.unary()?)
             .ok()
@@ -72,25 +77,26 @@ impl<'a> BitReader<'a> {
         Some(1 << bits | self.low(bits)?)
     }
 
-    fn unary(&mut self) -> Option<u64> {
-        let mut zeros = 0;
-        while self.pending == 0 {
-            zeros += u64::from(self.pending_bits);
-            (self.pending, self.pending_bits) = ((*self.bytes.next()?).into(), 8);
-        }
-        let more = self.pending.trailing_zeros();
-        self.low(more + 1)?;
-        Some(zeros + u64::from(more))
+    /// The next bits, followed by zeros.
+    #[inline]
+    fn peek(&self) -> Option<u64> {
+        Some(load(self.bytes.get(self.read_bits / 8..)?) >> (self.read_bits % 8))
     }
 
-    fn low(&mut self, bits: u32) -> Option<u64> {
-        while self.pending_bits < bits {
-            self.pending |= u64::from(*self.bytes.next()?) << self.pending_bits;
-            self.pending_bits += 8;
+    #[inline]
+    fn unary(&mut self) -> Option<u64> {
+        let start = self.read_bits;
+        while self.peek()? == 0 {
+            self.read_bits += PEEKED_BITS;
         }
-        let value = self.pending & ((1 << bits) - 1);
-        self.pending >>= bits;
-        self.pending_bits -= bits;
-        Some(value)
+        self.read_bits += self.peek()?.trailing_zeros() as usize + 1;
+        Some((self.read_bits - start - 1) as u64)
+    }
+
+    #[inline]
+    fn low(&mut self, bits: u32) -> Option<u64> {
+        let value = self.peek()? & ((1 << bits) - 1);
+        self.read_bits += bits as usize;
+        (self.read_bits <= 8 * self.bytes.len()).then_some(value)
     }
 }

@@ -2,7 +2,7 @@
 
 use arrow::array::{ArrayRef, AsArray as _};
 use arrow::datatypes::{DataType, FieldRef};
-use watershed_schema::Column;
+use watershed_schema::{Column, Kind};
 
 use super::segment::{BLOCK_MASK, Segment};
 use super::{COLUMNS, KEYS, tokens};
@@ -12,6 +12,8 @@ use crate::schema;
 const PAIRS_MAX: usize = 1 << 20;
 /// The table of recent pairs has two to this power, and fits into a processor's cache.
 const RECENT_BITS: u32 = 14;
+/// Free text probes all plain texts for one word, so their false matches add up.
+const TEXT_SPREAD: usize = 4;
 
 /// The decision which columns of a file are indexed.
 #[derive(Clone, Copy)]
@@ -31,6 +33,7 @@ pub(crate) struct Collector {
 }
 
 struct Pairs {
+    spread: usize,
     open: Vec<u64>,
     /// By their highest bits. Most repetitions are found here, and the others when sorting.
     recent: Vec<u64>,
@@ -54,6 +57,11 @@ impl Indexing {
                 block_rows: self.block_rows,
                 rows: 0,
                 pairs: Pairs {
+                    spread: if has_words && column.kind() == Kind::Text {
+                        TEXT_SPREAD
+                    } else {
+                        1
+                    },
                     open: Vec::new(),
                     recent,
                     closed: Vec::new(),
@@ -111,7 +119,7 @@ impl Pairs {
 
     #[cold]
     fn close(&mut self) {
-        self.closed.push(Segment::of(&mut self.open));
+        self.closed.push(Segment::of(&mut self.open, self.spread));
         self.open.clear();
     }
 }

@@ -1,8 +1,8 @@
 //! A segment: the words of some consecutive rows of one column, each with its blocks.
 //!
-//! A word is stored as its key, which is its hash scaled to 128 times the number of words. An absent
-//! word therefore meets a key once in 128 probes. The sorted keys are cut into buckets, of which a
-//! probe reads one.
+//! A word is stored as its key, which is its hash scaled to at least 128 times the number of words. An
+//! absent word therefore meets a key at most once in 128 probes. The sorted keys are cut into buckets,
+//! of which a probe reads one.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,9 +11,9 @@ use super::{Blocks, members};
 
 /// A pair is a hash whose lowest bits are replaced by a block.
 pub(super) const BLOCK_MASK: u64 = Blocks::BITS as u64 - 1;
-/// The mean distance of two keys is two to this power.
+/// The mean distance of two keys is at least two to this power.
 const GAP_BITS: u32 = 7;
-/// A bucket has about 2048 words.
+/// A bucket has up to about 2048 words.
 const BUCKET_BITS: u32 = GAP_BITS + 11;
 /// The least scale, at a bit each. A column with few words has the same in all blocks and files, so a
 /// word that met one of their keys would skip nothing.
@@ -34,8 +34,9 @@ pub(crate) struct Segment {
 }
 
 impl Segment {
-    /// Even without pairs it has a bucket, whose checksum ties it to the file.
-    pub(super) fn of(pairs: &mut [u64]) -> Self {
+    /// Even without pairs it has a bucket, whose checksum ties it to the file. False matches are
+    /// `spread` times as rare, for `spread - 1` more bits a word.
+    pub(super) fn of(pairs: &mut [u64], spread: usize) -> Self {
         let block = |pair: Option<&u64>| pair.map_or(0, |pair| (pair & BLOCK_MASK) as u8);
         let (first_block, last_block) = (block(pairs.first()), block(pairs.last()));
         pairs.sort_unstable();
@@ -44,7 +45,7 @@ impl Segment {
             .count()
             .max(WORDS_MIN);
         let coding = Coding {
-            words: u32::try_from(words).expect("invariant: segments are short"),
+            words: u32::try_from(words * spread).expect("invariant: segments are short"),
             first_block,
             blocks: last_block - first_block + 1,
         };
@@ -79,10 +80,16 @@ impl Coding {
             key += bits.rice(GAP_BITS)?;
             let (count, mut next) = (bits.gamma()?, u64::from(self.first_block));
             let (low_bits, mut blocks) = (self.low_bits(count), 0);
+            let is_reached = wanted.peek().is_some_and(|wanted| *wanted <= key);
             for _ in 0..count {
                 next += bits.rice(low_bits)?;
-                blocks |= Blocks::checked_shl(1, next.try_into().ok()?)?;
+                if is_reached {
+                    blocks |= Blocks::checked_shl(1, next.try_into().ok()?)?;
+                }
                 next += 1;
+            }
+            if !is_reached {
+                continue;
             }
             while let Some(reached) = wanted.next_if(|wanted| *wanted <= key) {
                 found.push(if reached == key { blocks } else { 0 });
@@ -129,6 +136,13 @@ impl Coding {
 
     /// The Rice parameter for the gaps between so many blocks.
     fn low_bits(self, count: u64) -> u32 {
-        (u64::from(self.blocks) / (count + 1)).max(1).ilog2()
+        let blocks = u64::from(self.blocks);
+        // Most words are in one block, and a division takes longer than the rest of their decoding.
+        let mean = if count == 1 {
+            blocks / 2
+        } else {
+            blocks / (count + 1)
+        };
+        mean.max(1).ilog2()
     }
 }

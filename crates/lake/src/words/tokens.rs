@@ -35,8 +35,9 @@ pub(super) fn hash(mut bytes: &[u8], mut length: usize) -> u64 {
     mix(mix(hash ^ (load(bytes) & kept | CASE_BITS)))
 }
 
+/// The first eight bytes, padded with zeros.
 #[inline]
-fn load(bytes: &[u8]) -> u64 {
+pub(super) fn load(bytes: &[u8]) -> u64 {
     match bytes.first_chunk() {
         Some(eight) => u64::from_le_bytes(*eight),
         None => (bytes.iter().rev()).fold(0, |all, byte| all << 8 | u64::from(*byte)),

@@ -1,6 +1,6 @@
 //! Evaluates the conditions of a search in its first step, in the order of a lake scan.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
@@ -16,6 +16,7 @@ use datafusion::physical_plan::filter::batch_filter;
 use crate::QueryError;
 use crate::runtime::Scope;
 use crate::scan::lake::conditions::cannot_fail;
+use crate::scan::lake::words::Words;
 
 /// The treatment of a row for which a condition fails.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -38,6 +39,7 @@ pub(super) struct Conditions {
     pub(super) comparisons: Vec<Expr>,
     /// The comparisons together, then each of the others.
     steps: Vec<Arc<dyn PhysicalExpr>>,
+    words: OnceLock<Option<Words>>,
 }
 
 impl Conditions {
@@ -54,7 +56,20 @@ impl Conditions {
             }
         }
         let steps = conjunction_opt(first).into_iter().chain(others).collect();
-        Ok(Self { comparisons, steps })
+        Ok(Self {
+            comparisons,
+            steps,
+            words: OnceLock::new(),
+        })
+    }
+
+    /// The words that the comparisons require.
+    pub(super) fn words(&self) -> Option<&Words> {
+        let first = self
+            .steps
+            .first()
+            .filter(|_| !self.comparisons.is_empty())?;
+        self.words.get_or_init(|| Words::of(first)).as_ref()
     }
 
     pub(super) fn matches(&self, batch: &RecordBatch, on_error: OnError) -> Result<RecordBatch> {

@@ -252,9 +252,22 @@ impl Sources {
         candidates: &Mutex<Candidates>,
         on_error: OnError,
     ) -> Result<Option<Rank>> {
+        let mut rows = self.sorted[index].rows();
+        let are_rare = candidates.lock().are_rare(index, self.sorted.len());
+        // To plan a scan costs more than to ask the index.
+        if are_rare
+            && let Data::Lake { table, file } = &self.sorted[index].data
+            && let Some(words) = self.conditions.words()
+        {
+            let found = words.count(&self.shape.events.tables()[*table], file);
+            rows = found.await.map_err(external)?;
+        }
+        if rows == 0 {
+            return Ok(None);
+        }
         let (mut best, mut below) = (None::<Rank>, None);
         for (at, floor) in self
-            .floors(index)
+            .floors(index, rows)
             .await?
             .into_iter()
             .chain([Rank::LAST])
@@ -276,13 +289,13 @@ impl Sources {
     }
 
     /// The ranks at which the search in a file may stop: after its best slice, and after a few more.
-    async fn floors(&self, index: usize) -> Result<Vec<Rank>> {
+    async fn floors(&self, index: usize, rows: u64) -> Result<Vec<Rank>> {
         let (shape, source) = (&self.shape, &self.sorted[index]);
         let Data::Lake { table, file } = &source.data else {
             return Ok(Vec::new());
         };
         let pinned = &shape.events.tables()[*table];
-        if file.rows <= pinned.slice_rows_max() || self.bytes_before[index] > SLICED_BYTES_MAX {
+        if rows <= pinned.slice_rows_max() || self.bytes_before[index] > SLICED_BYTES_MAX {
             return Ok(Vec::new());
         }
         let slices = pinned.slices(file).await;

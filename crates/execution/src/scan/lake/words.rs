@@ -11,8 +11,9 @@ use datafusion::physical_expr::expressions::{
     BinaryExpr, Column as ColumnExpr, InListExpr, LikeExpr, Literal,
 };
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr, split_conjunction};
-use watershed_lake::{FileToRead, FoundRows, Pinned, WordCondition};
+use watershed_lake::{FileToRead, FoundRows, LakeError, Pinned, WordCondition};
 use watershed_schema::Column;
+use watershed_supervision::boxed;
 
 use super::conditions::{PATTERN_BYTES_MAX, is_comparison};
 use crate::functions::{has_word, json_syntax};
@@ -29,11 +30,11 @@ type Expr = Arc<dyn PhysicalExpr>;
 
 /// The words that the matching rows of a scan have.
 #[derive(Clone, Debug)]
-pub(super) struct Words(Arc<WordCondition>);
+pub struct Words(Arc<WordCondition>);
 
 impl Words {
     /// `None` if the index cannot help with this predicate.
-    pub(super) fn of(predicate: &Expr) -> Option<Self> {
+    pub fn of(predicate: &Expr) -> Option<Self> {
         let mut all = WordCondition::TRUE;
         for part in split_conjunction(predicate)
             .into_iter()
@@ -47,6 +48,15 @@ impl Words {
             }
         }
         (all.is_useful() && runtime::applies(Optimization::WordIndex)).then(|| Self(Arc::new(all)))
+    }
+
+    /// The number of a file's rows that may match.
+    #[boxed]
+    pub async fn count(&self, pinned: &Pinned, file: &FileToRead) -> Result<u64, LakeError> {
+        let found = pinned.rows_with_words(file, &self.0, |_| true).await?;
+        Ok(found.map_or(file.rows, |found| {
+            found.iter().flatten().map(|rows| rows.len() as u64).sum()
+        }))
     }
 
     /// The rows of some row groups that may match; `None` if its index cannot tell.

@@ -237,10 +237,7 @@ async fn ten_times_the_events_at_most_double_the_decoded_rows() {
             );
         }
         println!("{rows:?}: {request}");
-        // One probe in 128 finds a block falsely, which a single word cannot rule out: here at most
-        // a thousandth of the events.
-        let by_chance = if request.contains("word:") { 16 } else { 0 };
-        counts.push((2 * rows[0] + by_chance, rows[1]));
+        counts.push((2 * rows[0], rows[1]));
     }
     assert!(
         counts
@@ -281,6 +278,9 @@ async fn looked_up_links_follow_the_rules_of_persons() {
             assert_eq!(answer(engine, &sql).await, expected, "{sql}");
         }
     }
+    world.push("default", true, [(3_000, ["view", "guest", "0"])]);
+    let unknown = "SELECT id FROM events WHERE person_id IS NULL";
+    assert_eq!(answer(world.engine(&[]), unknown).await, "view/guest/0");
     let bob = DeleteFilter::Tenant {
         ns: "default".to_owned(),
         rows: Some("bob".to_owned()).into(),
