@@ -14,10 +14,17 @@ const EMAIL_SQL = "CASE WHEN event_name = 'identify' THEN json_get(traits, 'emai
  * @param {(string | undefined)[]} ids values of `person_id` @param {AbortSignal} signal @returns {Promise<(id: string) => Person>}
  */
 export async function namePersons(ids, signal) {
-  const list = [...new Set(ids)].flatMap((id) => (id ? quote(id) : []));
-  const statement = `SELECT actor_id, ${latest("actor_name")} AS name, ${latest(EMAIL_SQL)} AS email
-    FROM events WHERE actor_id IN (${list}) GROUP BY 1`;
-  const users = new Map((list.length > 0 ? await sql(statement, signal) : []).map((row) => [row.actor_id, row]));
+  const users = new Map();
+  // Few files have names. Only the remaining ids are sought in all others.
+  for (const [values, condition] of [
+    [`${latest("actor_name")} AS name, ${latest(EMAIL_SQL)} AS email`, "actor_name IS NOT NULL OR traits IS NOT NULL"],
+    ["NULL AS name", "true"],
+  ]) {
+    const list = [...new Set(ids)].flatMap((id) => (id && !users.has(id) ? quote(id) : []));
+    if (list.length === 0) break;
+    const statement = `SELECT actor_id, ${values} FROM events WHERE actor_id IN (${list}) AND (${condition}) GROUP BY 1`;
+    for (const row of await sql(statement, signal)) users.set(row.actor_id, row);
+  }
   return (id) => {
     const user = users.get(id);
     const label = user ? user.name || user.email || id : `Visitor ${id.length > 16 ? id.slice(0, 8) : id}`;

@@ -15,7 +15,7 @@ use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
 
 use super::PersonOf;
 
-/// Replaces `person_id IS NOT NULL` in conditions, which every analysis by person has.
+/// Replaces `person_id IS NOT NULL` in conditions, which every analysis by person has, and `IS NULL`.
 #[derive(Debug)]
 pub struct PersonPresence;
 
@@ -45,7 +45,7 @@ impl OptimizerRule for PersonPresence {
 }
 
 fn without_lookup(expr: &Expr) -> Option<Expr> {
-    let Expr::IsNotNull(tested) = expr else {
+    let (Expr::IsNotNull(tested) | Expr::IsNull(tested)) = expr else {
         return None;
     };
     let Expr::ScalarFunction(call) = &**tested else {
@@ -53,7 +53,12 @@ fn without_lookup(expr: &Expr) -> Option<Expr> {
     };
     let PersonOf(links) = call.func.inner().downcast_ref()?;
     let function = ScalarUDF::from(HasPerson(PersonOf(Arc::clone(links))));
-    Some(function.call(call.args.clone()))
+    let has = function.call(call.args.clone());
+    Some(if matches!(expr, Expr::IsNull(_)) {
+        !has
+    } else {
+        has
+    })
 }
 
 #[derive(Debug, PartialEq, Eq)]

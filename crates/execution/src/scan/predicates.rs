@@ -5,6 +5,7 @@
 use std::sync::Arc;
 
 use datafusion::common::ScalarValue;
+use datafusion::logical_expr::utils::split_binary;
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator, expr::InList};
 use watershed_lake::FileFilter;
 use watershed_schema::{Column, EventType, actor_hash, key_hash, name_hash};
@@ -22,6 +23,8 @@ pub struct Predicates {
     pub names: Vec<u64>,
     pub actors: Vec<u64>,
     pub not_null: Vec<Column>,
+    /// One of these has a value.
+    pub any_not_null: Vec<Column>,
     /// For each of these columns, one of the values.
     pub ids: Vec<(Column, Vec<String>)>,
     /// One of these is the `person_id`.
@@ -62,6 +65,8 @@ impl Predicates {
             }) => {
                 if let Some((name, values)) = one_of(filter) {
                     self.any_of(name, &values);
+                } else if let Some(columns) = any_not_null(filter) {
+                    self.any_not_null = columns;
                 }
             }
             Expr::BinaryExpr(BinaryExpr { left, op, right }) => {
@@ -176,6 +181,18 @@ fn one_of(expr: &Expr) -> Option<(&str, Vec<&str>)> {
         }
         _ => None,
     }
+}
+
+/// The columns of `a IS NOT NULL OR b IS NOT NULL OR …`.
+fn any_not_null(expr: &Expr) -> Option<Vec<Column>> {
+    let tested = |part: &Expr| match part {
+        Expr::IsNotNull(tested) => Column::from_name(column(tested)?),
+        _ => None,
+    };
+    split_binary(expr, Operator::Or)
+        .into_iter()
+        .map(tested)
+        .collect()
 }
 
 fn column(expr: &Expr) -> Option<&str> {

@@ -124,6 +124,9 @@ impl Lookup<'_> {
     /// The links of the plan, unless it is better to use all.
     async fn run(&mut self, plan: &LogicalPlan) -> Option<Arc<Links>> {
         let scans = scans(plan)?;
+        if !names_persons(plan) {
+            return Some(self.engine.link_cache.empty().links);
+        }
         for (scan, events) in &scans {
             let mut predicates = Predicates::of(&scan.filters);
             let persons = std::mem::take(&mut predicates.persons);
@@ -283,6 +286,21 @@ fn scans(plan: &LogicalPlan) -> Option<Vec<(TableScan, Events)>> {
         Ok(TreeNodeRecursion::Continue)
     });
     (visited.is_ok() && !has_view && scans.len() <= SCANS_MAX).then_some(scans)
+}
+
+/// False if it only tests whether events have a person, which needs no links.
+fn names_persons(plan: &LogicalPlan) -> bool {
+    let is_person =
+        |part: &Expr| Ok(matches!(part, Expr::ScalarFunction(call) if call.name() == "person_of"));
+    let visited = plan.apply_with_subqueries(|node| {
+        node.apply_expressions(|expr| {
+            Ok(match expr.exists(is_person)? {
+                true => TreeNodeRecursion::Stop,
+                false => TreeNodeRecursion::Continue,
+            })
+        })
+    });
+    !matches!(visited, Ok(TreeNodeRecursion::Continue))
 }
 
 /// Whether a condition selects the same rows each time, and without links.

@@ -165,6 +165,10 @@ impl Events {
         let (filter, mut files) = (lake::file_filter(&self.tenant, predicates), Vec::new());
         for table in events.tables() {
             let mut of_table = table.files(&filter).await?;
+            let any = &predicates.any_not_null;
+            of_table.retain(|file| {
+                any.is_empty() || !any.iter().all(|one| file.statistics.is_all_null(*one))
+            });
             if !predicates.persons.is_empty() && runtime::applies(Optimization::KeysFirst) {
                 // In a file without anonymous ids, the person is the actor.
                 let mut by_actor = filter.clone();
