@@ -1,5 +1,7 @@
 /** @file Reads that the user can follow, stop and continue. For its caller, a stopped read is only a slow one. */
+import { dateTime } from "./format.js";
 
+/** @import { Range } from "./time.js" */
 /**
  * @typedef {object} Job
  * @property {number} startedAt
@@ -13,6 +15,11 @@
 
 /** Quicker work is not shown. */
 export const QUIET_MS = 1000;
+
+/** A read of fewer events is slow for a reason that further requests would make worse. */
+const GROWING_EVENTS_MIN = 100_000;
+/** The parts of a range that are shown before all of it. */
+const SHARES = [1 / 16, 1 / 4];
 
 export class DeadlineError extends Error {}
 
@@ -66,4 +73,35 @@ export async function resumable(signal, attempt) {
     jobs.delete(job);
     if (document.getElementById("work")) show();
   }
+}
+
+/**
+ * Reads the figures of a range. While that is slow, it reports those of the newest parts. These cost little, because
+ * the server starts there and keeps what it has counted.
+ * @template T @param {Range} range @param {AbortSignal} signal
+ * @param {(part: Range, signal: AbortSignal) => Promise<T>} read @param {(some: T, note: string) => void} onSome
+ */
+export function growing(range, signal, read, onSome) {
+  const shares = [...SHARES];
+  return resumable(signal, (running, job) => {
+    const ended = new AbortController();
+    const beside = AbortSignal.any([running, ended.signal]);
+    // Their progress is not that of the whole.
+    bySignal.set(beside, { ...job });
+    async function readParts() {
+      while (shares.length > 0) {
+        await new Promise((resolve) => setTimeout(resolve, QUIET_MS));
+        beside.throwIfAborted();
+        if ((job.events?.planned ?? 0) < GROWING_EVENTS_MIN) continue;
+        const from = Math.floor(range.to - shares[0] * (range.to - range.from));
+        const some = await read({ ...range, from }, beside);
+        beside.throwIfAborted();
+        shares.shift();
+        onSome(some, `So far only since ${dateTime(from).slice(0, 16)}`);
+      }
+    }
+    // The whole reports any error.
+    readParts().catch(() => {});
+    return read(range, running).finally(() => ended.abort());
+  });
 }

@@ -102,6 +102,49 @@ test("people: the list does not wait for the total, and an address needs no scan
   assert.equal(await page.locator("tbody tr").count(), 2);
 });
 
+test("slow figures show those of the newest events first, and keep them when they are stopped", async (t) => {
+  const node = await startServer();
+  t.after(node.kill);
+  const failure = { log_message: "lost", error_type: "LockError", error_message: "locked", duration_ms: 5 };
+  await node.send([1, 2, 3, 20].map((hours) => line(hours * HOUR, failure)));
+  // Until it is continued, a count of the whole range reports many events and does not end.
+  await page.addInitScript(
+    ([origin, from]) => {
+      const real = fetch;
+      if (location.origin !== origin) return;
+      window.fetch = async (url, init) => {
+        const text = `${decodeURIComponent(`${url}`)} ${init?.body}`;
+        const isCount = /v1\/(facets|errors)|count\(\*\)/.test(text) && !text.includes("persons=true");
+        if (!isCount || !text.includes(from) || new Headers(init?.headers).get("prefer") !== "progress")
+          return real(url, init);
+        const lines = new ReadableStream({
+          start(out) {
+            out.enqueue(new TextEncoder().encode('{"read":1,"planned":1000000}\n'));
+            init?.signal?.addEventListener("abort", () => out.error());
+          },
+        });
+        return new Response(lines, { headers: { "content-type": "application/x-watershed-progress" } });
+      };
+    },
+    [node.http, RANGE.from],
+  );
+  for (const [view, some, all] of [
+    ["explore", "At least 3 events", "4 events"],
+    ["logs", "At least 3 lines", "4 lines"],
+    ["errors", "3 occurrences", "4 occurrences"],
+    ["compare", "So far only since", "Select the slowest"],
+  ]) {
+    await open(node, view, RANGE);
+    await page.getByText(some).waitFor();
+    await choose("Stop");
+    await barShows(/Stopped/);
+    assert.equal(await page.getByText("So far only since").count(), 1, view);
+    await choose("Continue");
+    await page.getByText(all).first().waitFor();
+    assert.equal(await page.getByText("So far only since").count(), 0, view);
+  }
+});
+
 /** A node with three events, each read of which takes this long. @param {number} ms @param {Record<string, string | number>} settings */
 async function slowNode(ms, settings) {
   const node = await startServer(settings, { FAILPOINTS: `hot_tier::page=return(${ms})` });

@@ -7,6 +7,7 @@ import { BLUE, count, PALETTE, percent, plural } from "../../lib/format.js";
 import { allOf, searchSql } from "../../lib/search.js";
 import { bounds, countsSql, currentRange, iso, rangeKey, rangeParams, stepOf } from "../../lib/time.js";
 import { link, navigate, param, setParams, watch } from "../../lib/url.js";
+import { growing } from "../../lib/work.js";
 import { searchBox } from "../../ui/controls.js";
 import { keepActions } from "../../ui/keep.js";
 import { button, card, empty, heading, linkButton, muted, swatch, toolbar } from "../../ui/parts.js";
@@ -24,15 +25,22 @@ export default function compare(page, signal) {
   const content = region("compare");
   page.append(toolbar("Outliers", searchBox(signal), rangePicker(signal)), content);
   return () =>
-    content.load([param("q"), rangeKey()], async (loading) => {
+    content.load([param("q"), rangeKey()], async (loading, show) => {
       const range = currentRange();
       const step = stepOf(range, 100);
-      const counts = countsSql(range, step, BAND_SQL, `duration_ms IS NOT NULL AND ${searchSql(param("q"))}`);
-      const statement = `SELECT time, key AS band, events FROM (${counts})`;
-      const cells = /** @type {Cell[]} */ (await sql(statement, loading));
+      const condition = `duration_ms IS NOT NULL AND ${searchSql(param("q"))}`;
+      /** @param {typeof range} part @param {AbortSignal} reading */
+      async function read(part, reading) {
+        const statement = `SELECT time, key AS band, events FROM (${countsSql(part, step, BAND_SQL, condition)})`;
+        return /** @type {Cell[]} */ (await sql(statement, reading));
+      }
+      const draw = (/** @type {Cell[]} */ cells) => heatmap({ cells, range, step, selection, onSelect: select });
+      const cells = await growing(range, loading, read, (some, note) =>
+        show(card(heading("Duration", muted(note)), some.length > 0 && draw(some))),
+      );
       if (cells.length === 0)
         return card(empty("No events with a duration", "Change the search or choose a longer time range."));
-      const chart = heatmap({ cells, range, step, selection, onSelect: select });
+      const chart = draw(cells);
       const result = region("compare");
       watch(["box"], loading, () => {
         chart.redraw();

@@ -2,8 +2,9 @@
 import { errorBox } from "../../lib/dom.js";
 import { count, plural, RED } from "../../lib/format.js";
 import { allOf } from "../../lib/search.js";
-import { rangeKey } from "../../lib/time.js";
+import { bounds, currentRange, rangeKey } from "../../lib/time.js";
 import { param } from "../../lib/url.js";
+import { growing } from "../../lib/work.js";
 import { searchBox, tabs } from "../../ui/controls.js";
 import { nothing } from "../../ui/nothing.js";
 import { empty, heading, muted, toolbar } from "../../ui/parts.js";
@@ -17,6 +18,7 @@ import { ago, load } from "./parts.js";
 import { title } from "./title.js";
 
 /** @import { Row } from "../../lib/api.js" */
+/** @import { Show } from "../../ui/region.js" */
 
 const FILTERS = {
   "": "Unresolved",
@@ -32,8 +34,8 @@ export default function errors(page, signal) {
   const list = region("card errors");
   const search = searchBox(signal, "Search: service:orders KeyError");
   page.append(toolbar("Errors", search, tabs("status", FILTERS, signal), rangePicker(signal)), list);
-  const render = (/** @type {AbortSignal} */ loading) =>
-    param("status") === "logged" ? logged(loading) : groups(list, loading);
+  const render = (/** @type {AbortSignal} */ loading, /** @type {Show} */ show) =>
+    param("status") === "logged" ? logged(loading) : groups(loading, show);
   return () => list.load([param("q"), param("status"), rangeKey()], render);
 }
 
@@ -54,26 +56,32 @@ async function logged(signal) {
   ];
 }
 
-/** @param {HTMLElement} list @param {AbortSignal} signal */
-async function groups(list, signal) {
+/** @param {AbortSignal} signal @param {Show} show */
+async function groups(signal, show) {
   const statuses = param("status") ? [param("status")] : ["open", "regressed"];
-  const found = await load("errors", signal);
-  const none =
-    found.groups.length > 0
-      ? empty("No errors have this status", "The other tabs have some.")
-      : await nothing("errors", "true", signal);
   /** @param {{ groups: Row[], is_truncated: boolean }} report */
-  function render({ groups, is_truncated }) {
+  function render({ groups, is_truncated }, note = is_truncated ? "Rarer errors are left out" : "") {
     const shown = groups.filter(({ status }) => statuses.includes(status));
-    if (shown.length === 0) return [none];
+    if (shown.length === 0) return undefined;
     const total = shown.reduce((sum, group) => sum + group.count, 0);
     const title = `${plural(shown.length, "error")}, ${plural(total, "occurrence")}`;
-    return [heading(title, is_truncated && muted("Rarer errors are left out")), groupTable(shown)];
+    return [heading(title, note !== "" && muted(note)), groupTable(shown)];
   }
+  const found = await growing(
+    currentRange(),
+    signal,
+    (part, reading) => load("errors", reading, bounds(part)),
+    (some, note) => show(render(some, note) ?? heading("No errors", muted(note))),
+  );
+  if (found.groups.length === 0) return nothing("errors", "true", signal);
+  const first = render(found);
+  if (!first) return empty("No errors have this status", "The other tabs have some.");
   // Persons take longer, so they replace a first result without them.
-  list.replaceChildren(...render(found));
-  const first = [...list.children];
-  return load("errors", signal, { persons: true }).then(render, (error) => [...first, errorBox(error)]);
+  show(first);
+  return load("errors", signal, { persons: true }).then(
+    (all) => render(all) ?? first,
+    (error) => [...first, errorBox(error)],
+  );
 }
 
 /** @param {Row[]} groups */

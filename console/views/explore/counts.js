@@ -7,6 +7,7 @@ import { compact, plural } from "../../lib/format.js";
 import { filters, toggle } from "../../lib/search.js";
 import { bounds, currentRange, rangeKey, setRange, stepOf } from "../../lib/time.js";
 import { param, params, setParams } from "../../lib/url.js";
+import { growing } from "../../lib/work.js";
 import { keepActions } from "../../ui/keep.js";
 import { fieldLabel, valueLabel } from "../../ui/names.js";
 import { button, muted } from "../../ui/parts.js";
@@ -46,28 +47,38 @@ export function counts({ noun, fields, condition, panel, note, histogram }, sign
 
   let arrivals = 0;
   let nextCountAt = 0;
-  const count = () =>
-    summary.load([param("q"), param("show"), params("facet"), rangeKey(), arrivals], async (loading) => {
+  const count = ({ isRecount = false } = {}) =>
+    summary.load([param("q"), param("show"), params("facet"), rangeKey(), arrivals], async (loading, show) => {
       const startedAt = Date.now();
       const range = currentRange();
       const step = stepOf(range, 120);
       const request = { fields: [...new Set([...params("facet"), ...fields])], filters: [condition()] };
-      const [found, bars] = await Promise.all([
-        facets({ ...request, ...bounds(range), ...(!histogram && { bucket_ms: step }) }, loading),
-        histogram?.(range, step, loading),
-      ]);
+      /** @param {Range} part @param {AbortSignal} reading */
+      const read = (part, reading) =>
+        Promise.all([
+          facets({ ...request, ...bounds(part), ...(!histogram && { bucket_ms: step }) }, reading),
+          histogram?.(part, step, reading),
+        ]);
+      /** @param {Awaited<ReturnType<typeof read>>} figures */
+      function render([found, bars], soFar = "") {
+        const focused = document.activeElement?.getAttribute("title");
+        facetList.replaceChildren(...found.facets.filter(({ total }) => total > 0).map(facet));
+        const buttons = [...facetList.querySelectorAll("button")];
+        buttons.find(({ title }) => title === focused)?.focus({ preventScroll: true });
+        chart.setData({ ...(bars ?? byOutcome(found.histogram, step)), range });
+        total.textContent = `${soFar && "At least "}${plural(found.total, noun)}`;
+        remark.textContent = soFar || (note?.() ?? "");
+        return [header, chart.element];
+      }
+      const all = await (isRecount
+        ? read(range, loading)
+        : growing(range, loading, read, (some, soFar) => show(render(some, soFar))));
       // A live tail keeps the server counting for at most a tenth of the time.
       nextCountAt = Date.now() + Math.max(RECOUNT_MS_MIN, 10 * (Date.now() - startedAt));
-      const focused = document.activeElement?.getAttribute("title");
-      facetList.replaceChildren(...found.facets.filter(({ total }) => total > 0).map(facet));
-      [...facetList.querySelectorAll("button")].find(({ title }) => title === focused)?.focus({ preventScroll: true });
-      chart.setData({ ...(bars ?? byOutcome(found.histogram, step)), range });
-      total.textContent = plural(found.total, noun);
-      remark.textContent = note?.() ?? "";
-      return [header, chart.element];
+      return render(all);
     });
   const isDue = () => !summary.hidden && summary.ariaBusy === "false" && Date.now() > nextCountAt;
-  const timer = setInterval(() => isDue() && count(), 1000);
+  const timer = setInterval(() => isDue() && count({ isRecount: true }), 1000);
   signal.addEventListener("abort", () => clearInterval(timer));
 
   /** Applies the URL. */
