@@ -23,6 +23,7 @@ const events = (count) =>
     const common = {
       timestamp: iso(START + (n * 2 * HOUR) / count),
       service_name: `service-${n % 3}`,
+      resource_ns: n % 4 === 0 ? "test" : "live",
       trace_id: `${(n * 7919) % 100_003}`.padStart(32, "a"),
     };
     const error = n % (count / 20) === 0 && { error_type: "LockError", error_message: `row ${n} is locked` };
@@ -107,6 +108,11 @@ const JAEGER = ["services", "services/service-1/operations", "operations?service
 const ofDay = [...(await requestsOf({ last: "1d" })), ...JAEGER.map((path) => ({ path: `/jaeger/api/${path}` }))];
 const ofOthers = [...(await requestsOf({ last: "6h" })), ...(await requestsOf({ last: "14d" }))];
 const ofCut = await requestsOf({ from: iso(START + 0.37 * HOUR), to: iso(START + 24.37 * HOUR) });
+await visit(page, plain, "services", { last: "1d", id: "service-1", environment: "test" });
+const [{ fingerprint }] = (await plain.json("/v1/errors?since=1d")).groups;
+await visit(page, plain, "errors", { last: "1d", id: fingerprint });
+ofDay.push(...sent.splice(0));
+assert.match(JSON.stringify(ofDay), /service=service-1.*http_route/);
 await close();
 
 /** @param {Server[]} nodes @param {Request[]} requests */

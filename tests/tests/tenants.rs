@@ -13,6 +13,7 @@
 
 mod events;
 mod mcp;
+mod prepared;
 mod requests;
 mod responses;
 mod storage;

@@ -1,10 +1,10 @@
 /** @file Where an error happened, and what happened before it. */
-import { facets, quote, sql } from "../../lib/api.js";
+import { quote, sql } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
 import { refOf } from "../../lib/event.js";
 import { dateTime, percent } from "../../lib/format.js";
-import { searchSql, toggle } from "../../lib/search.js";
-import { bounds, parseTime, rangeParams, rangeSql } from "../../lib/time.js";
+import { toggle } from "../../lib/search.js";
+import { parseTime, rangeParams, rangeSql } from "../../lib/time.js";
 import { link, linkWith, param } from "../../lib/url.js";
 import { heading, muted, stats } from "../../ui/parts.js";
 import { TIMELINE_COLUMNS, timelineRow } from "../../ui/visits.js";
@@ -52,24 +52,30 @@ export async function precedingEvents({ id, timestamp, session_id: session, trac
 }
 
 /** The most frequent pages, browsers and releases of a group's events. @param {Row} group @param {import("../../lib/time.js").Range} range @param {AbortSignal} signal */
-export async function places({ search }, range, signal) {
-  const found = await facets(
-    { fields: Object.keys(PLACES), filters: [searchSql(search)], limit: 3, ...bounds(range) },
+export async function places({ fingerprint, merged }, range, signal) {
+  const fields = Object.keys(PLACES);
+  // `CASE` keeps the group out of the scan, whose states the server has prepared.
+  const rows = await sql(
+    `SELECT ${fields}, sum(n) AS count FROM (SELECT error_fingerprint, ${fields}, count(*) AS n FROM events
+      WHERE ${rangeSql(range)} AND error_fingerprint IS NOT NULL GROUP BY 1, ${fields})
+    WHERE CASE WHEN n > 0 THEN error_fingerprint IN (${[fingerprint, ...merged].map(quote)}) END
+    GROUP BY GROUPING SETS ((), (${fields.join("), (")})) ORDER BY count DESC, ${fields} LIMIT 1000`,
     signal,
   );
-  const lists = found.facets
+  const lists = fields
+    .map((field) => ({ field, values: rows.filter((row) => field in row).slice(0, 3) }))
     .filter(({ values }) => values.length > 0)
     .map(({ field, values }) =>
       h(
         "div",
         {},
         h("h3", "muted", PLACES[field]),
-        values.map(({ value, count }) =>
+        values.map(({ [field]: value, count }) =>
           h(
             "a",
             { class: "row", href: linkWith({ q: toggle(param("q"), field, value) }) },
             h("span", "clip grow", value),
-            muted(percent(count / found.total)),
+            muted(percent(count / rows[0].count)),
           ),
         ),
       ),

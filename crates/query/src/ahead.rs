@@ -16,7 +16,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use crate::scan::events::Events;
 use crate::states::{Preparation, Records, Use};
-use crate::{Engine, QueryError, session};
+use crate::{Engine, ErrorKind, QueryError, session};
 
 /// The work for one aggregate in a round. What is finished by then stays.
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -69,10 +69,11 @@ impl WorkAhead {
         {
             let engine = self.engine.clone();
             let work = async move { engine.compute_ahead(&one).await };
-            self.paced(Box::pin(
-                self.engine.spawn(Purpose::Query, DEADLINE, work).result(),
-            ))
-            .await;
+            let task = self.engine.spawn(Purpose::Query, DEADLINE, work);
+            // Its next request meets the same error.
+            if let Err(error) = self.paced(Box::pin(task.result())).await {
+                tracing::debug!(%error, "states were not computed ahead");
+            }
         }
     }
 
@@ -121,40 +122,51 @@ impl WorkAhead {
 
     /// A round for the statements of the built-in views, and for the indexes of series. Returns whether
     /// it has left nothing to do.
+    ///
+    /// # Errors
+    /// The first failure, after all other work. Work that reaches its deadline continues in the next round.
     #[boxed]
     pub async fn for_views(
         &mut self,
         tenants: &[TenantId],
         statements: &[String],
         end_us: i64,
-    ) -> bool {
+    ) -> Result<bool, QueryError> {
         self.records.retain(|tenant, _| tenants.contains(tenant));
-        let mut is_done = true;
+        let mut errors = Vec::new();
         for tenant in tenants {
             let records = self.records.entry(tenant.clone()).or_default().clone();
             let (round, mut engine) = (Preparation { records, end_us }, self.engine.clone());
             engine.preparation = Some(round.clone());
             for sql in statements {
                 let rows = engine.sql(tenant, sql, None);
-                is_done &= self.paced(Box::pin(async { rows.await.map(drop) })).await;
+                errors.extend(
+                    self.paced(Box::pin(async { rows.await.map(drop) }))
+                        .await
+                        .err(),
+                );
             }
             let indexes = engine.read_metrics(tenant, move |reader| {
                 let round = round.clone();
                 Box::pin(async move { reader.prepare(&round).await })
             });
-            is_done &= self.paced(indexes).await;
+            errors.extend(self.paced(indexes).await.err());
         }
-        is_done
+        let is_done = errors.is_empty();
+        let failure = errors
+            .into_iter()
+            .find(|error| error.kind() != ErrorKind::DeadlineExceeded);
+        failure.map_or(Ok(is_done), Err)
     }
 
-    /// Returns whether the work has succeeded.
-    async fn paced(&self, work: BoxFuture<'static, Result<(), QueryError>>) -> bool {
+    async fn paced(
+        &self,
+        work: BoxFuture<'static, Result<(), QueryError>>,
+    ) -> Result<(), QueryError> {
         let start = Instant::now();
-        let result = work
-            .await
-            .inspect_err(|error| tracing::debug!(%error, "states were not computed ahead"));
+        let result = work.await;
         sleep((start.elapsed() * PAUSE_FACTOR).min(self.interval.saturating_mul(2))).await;
-        result.is_ok()
+        result
     }
 }
 

@@ -21,7 +21,7 @@ pub use marks::{Change, ErrorStatus, Marks};
 use crate::Reader;
 use crate::selection::{Axis, Selection, time};
 use marks::check_fingerprint;
-use sql::{Packing, Statements};
+use sql::{Extent, Packing, Statements};
 
 const GROUPS_MAX: usize = 500;
 /// The time before a range in which the first occurrence is looked for.
@@ -135,8 +135,8 @@ impl Marks {
     }
 }
 
-/// Statements with the states of the list, and of the first and last times of its groups.
-pub(crate) fn prepared(selection: &Selection) -> Result<[String; 2], QueryError> {
+/// Statements with the states of the list, and of the times and the users of its groups.
+pub(crate) fn prepared(selection: &Selection) -> Result<[String; 3], QueryError> {
     let marks = Marks::default();
     let sql = Statements::new(selection, &marks)?;
     let times = sql.extreme(
@@ -145,11 +145,15 @@ pub(crate) fn prepared(selection: &Selection) -> Result<[String; 2], QueryError>
         selection.from_us - LOOKBACK_US,
         selection.to_us,
     );
-    Ok([sql.groups(None, 1, Packing::All), times])
+    Ok([
+        sql.groups(None, 1, Packing::All),
+        times,
+        sql.actors(&[""], "true"),
+    ])
 }
 
 impl Reader {
-    /// Lists the groups. Counting their persons reads the whole range a second time.
+    /// Lists the groups. Counting their persons reads the whole range if many exceptions name no user.
     #[boxed]
     pub async fn errors(
         &self,
@@ -158,12 +162,23 @@ impl Reader {
         status: Option<ErrorStatus>,
         counts_persons: bool,
     ) -> Result<ErrorGroups, QueryError> {
-        let sql = Statements::new(selection, marks)?;
+        let mut sql = Statements::new(selection, marks)?;
         let mut rows = self.error_rows(&sql, None, GROUPS_MAX + 1).await?;
         let is_truncated = rows.len() > GROUPS_MAX;
         rows.truncate(GROUPS_MAX);
-        let mut groups = self.groups(&sql, rows, counts_persons).await?;
+        let mut groups = self.groups(&sql, rows).await?;
         groups.retain(|group| status.is_none_or(|status| status == group.status));
+        if counts_persons && !groups.is_empty() {
+            let all = Vec::from_iter(groups.iter().map(|group| group.fingerprint.as_str()));
+            let affected = self.affected(&mut sql, &all).await?;
+            let statement = format!(
+                "SELECT fingerprint, count(DISTINCT who) AS value FROM ({affected}) GROUP BY 1"
+            );
+            let persons = self.figures(Some(statement)).await?;
+            for group in &mut groups {
+                group.persons = persons.get(&group.fingerprint).copied();
+            }
+        }
         Ok(ErrorGroups {
             axis: selection.axis(),
             groups,
@@ -190,30 +205,23 @@ impl Reader {
         if let Some(joined) = rows.first().filter(|row| row.fingerprint != wanted) {
             rows = self.error_rows(&sql, Some(&joined.fingerprint), 1).await?;
         }
-        let Some(mut group) = self.groups(&sql, rows, false).await?.pop() else {
+        let Some(mut group) = self.groups(&sql, rows).await?.pop() else {
             return Ok(None);
         };
-        // The states have the times of the group, so a brief error costs only its slices.
-        let mut ends = [("min", selection.from_us), ("max", selection.to_us)];
-        for (aggregate, end_us) in &mut ends {
-            let statement = sql.extreme(
-                aggregate,
-                &[&group.fingerprint],
-                selection.from_us,
-                selection.to_us,
-            );
-            *end_us = self
-                .select::<Figure>(statement)
-                .await?
-                .pop()
-                .map_or(*end_us, |one| one.value);
-        }
-        sql.narrow(ends[0].1, ends[1].1);
-        let persons: Vec<Value> = self.select(sql.persons(&group.fingerprint)).await?;
+        let affected = self.affected(&mut sql, &[&group.fingerprint]).await?;
+        // A condition on `who` would reach the scan, and miss its states.
+        let statement = format!(
+            "SELECT who, count(who) OVER () AS total
+             FROM (SELECT DISTINCT who FROM ({affected})) ORDER BY 1 NULLS LAST LIMIT 20"
+        );
+        let persons: Vec<Value> = self.select(statement).await?;
         group.persons = persons.first().map_or(Some(0), |row| row["total"].as_i64());
         Ok(Some(ErrorDetails {
             axis: selection.axis(),
-            person_ids: persons.iter().map(|row| row["who"].clone()).collect(),
+            person_ids: persons
+                .iter()
+                .filter_map(|row| row.get("who").cloned())
+                .collect(),
             occurrences: self.occurrences(&sql, &group.fingerprint).await?,
             group,
         }))
@@ -243,6 +251,28 @@ impl Reader {
             to_us: to_us + shift_us,
         };
         Box::pin(self.error(&moved, marks, &last.fingerprint)).await
+    }
+
+    /// SQL for the persons of some groups. Narrows the statements to their times, which the states have,
+    /// so that a brief error costs only its slices.
+    async fn affected(
+        &self,
+        sql: &mut Statements<'_>,
+        groups: &[&str],
+    ) -> Result<String, QueryError> {
+        let placeholders = self.engine.placeholders();
+        let extent = self
+            .select::<Extent>(sql.extent(groups, placeholders))
+            .await?
+            .pop();
+        if let Some(extent) = &extent {
+            sql.narrow(extent.from_us, extent.to_us);
+        }
+        Ok(sql.affected(
+            groups,
+            extent.is_none_or(|extent| extent.names_users),
+            placeholders,
+        ))
     }
 
     async fn error_rows(
@@ -296,17 +326,11 @@ impl Reader {
     }
 
     /// Adds what the events of the selection alone do not show.
-    async fn groups(
-        &self,
-        sql: &Statements<'_>,
-        rows: Vec<Row>,
-        counts_persons: bool,
-    ) -> Result<Vec<Group>, QueryError> {
+    async fn groups(&self, sql: &Statements<'_>, rows: Vec<Row>) -> Result<Vec<Group>, QueryError> {
         if rows.is_empty() {
             return Ok(Vec::new());
         }
         let (selection, marks) = (sql.selection, sql.marks);
-        let all = Vec::from_iter(rows.iter().map(|row| row.fingerprint.as_str()));
         let Selection { from_us, to_us, .. } = *selection;
         let until_us = if selection.has_search() {
             to_us
@@ -325,9 +349,6 @@ impl Reader {
         let since =
             |at_us: i64| sql.extreme("max", &resolved, at_us.max(from_us - LOOKBACK_US), end_us);
         let lasts = self.figures(times.into_iter().min().map(since)).await?;
-        let persons = self
-            .figures(counts_persons.then(|| sql.person_counts(&all)))
-            .await?;
         let group = |row: Row| {
             let name = &row.fingerprint;
             let earlier = row.names().filter_map(|name| firsts.get(name).copied());
@@ -351,7 +372,7 @@ impl Reader {
                     _ => mark.map(|mark| mark.status).unwrap_or_default(),
                 },
                 status_changed_at: mark.map(|mark| time(mark.at_us)),
-                persons: persons.get(name).copied(),
+                persons: None,
                 fingerprint: row.fingerprint,
             }
         };

@@ -36,6 +36,17 @@ const COUNTS: [(&str, &str); 2] = [
         "duration_ms IS NOT NULL",
     ),
 ];
+/// Those on the page of an error.
+const PLACES: &str = "http_route, browser_name, service_version, resource_ns";
+
+/// SQL for the number `n` and the `latest` time of some events, by their type, service and name.
+#[must_use]
+pub fn names_sql(condition: &str) -> String {
+    format!(
+        "SELECT event_type, service_name, event_name, count(*) AS n, max(timestamp) AS latest
+         FROM events WHERE {condition} GROUP BY 1, 2, 3"
+    )
+}
 
 /// The statements over the weeks before a time. This parses SQL, which needs the stack of a query thread.
 pub fn statements(to_us: i64) -> Result<Vec<String>, QueryError> {
@@ -63,8 +74,15 @@ pub fn statements(to_us: i64) -> Result<Vec<String>, QueryError> {
             between(from_us, to_us)
         )
     }));
+    let times = between(from_us, to_us);
+    all.push(names_sql(&times));
+    all.push(format!(
+        "SELECT error_fingerprint, {PLACES}, count(*) AS n FROM events
+         WHERE {times} AND error_fingerprint IS NOT NULL GROUP BY 1, {PLACES}"
+    ));
     all.push(Names::Services.sql(&spans));
     "any".clone_into(&mut spans.service);
     all.push(Names::OperationsWithKinds.sql(&spans));
+    all.push(services::in_steps(&spans, services::PREPARED_STEPS_US[1]));
     Ok(all)
 }

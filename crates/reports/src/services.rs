@@ -8,6 +8,7 @@ use std::ops::Range;
 use arrow::error::ArrowError;
 use schemars::JsonSchema;
 use serde::Serialize;
+use watershed_schema::sql::literal;
 use watershed_traces::{Error, Figures, Scope, Table, Tallies, Tally, time};
 
 use crate::selection::SHARED_US_MAX;
@@ -19,6 +20,7 @@ pub(crate) const REQUESTS: &str = "is_request AND service_name IS NOT NULL";
 /// The step of six hours, and the one that longer ranges share. Each step has bins of durations, so
 /// a week in the first would be too large.
 pub(crate) const PREPARED_STEPS_US: [i64; 2] = [600_000_000, 3_600_000_000];
+const SERVICE: &str = "service_name, service_namespace, resource_ns";
 const BUCKETS_MAX: i64 = 40;
 const STEPS_S: [i64; 16] = [
     1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 10_800, 21_600, 43_200, 86_400, 172_800,
@@ -69,16 +71,35 @@ pub fn sql(scope: &Scope) -> String {
 }
 
 pub(crate) fn in_steps(scope: &Scope, step_us: i64) -> String {
-    let group = if scope.service.is_empty() {
-        "service_name, service_namespace, resource_ns"
-    } else {
-        "event_name, NULL, NULL"
+    let tallies = |group: &str| {
+        format!(
+            "_requests({group}, (CAST(timestamp AS BIGINT) - ({})) / {step_us}, duration_ms, is_error, \
+             {REQUESTS}, sample_weight) AS tallies",
+            Steps::of(scope).origin_us()
+        )
     };
+    if scope.service.is_empty() {
+        return format!(
+            "SELECT {} FROM events WHERE {}",
+            tallies(SERVICE),
+            scope.condition()
+        );
+    }
+    let (mut anywhere, mut place) = (scope.clone(), "true".to_owned());
+    for (column, value) in [
+        ("service_namespace", std::mem::take(&mut anywhere.namespace)),
+        ("resource_ns", std::mem::take(&mut anywhere.environment)),
+    ] {
+        if !value.is_empty() {
+            place = format!("{place} AND {column} = {}", literal(&value));
+        }
+    }
+    // `CASE` keeps the place out of the scan, whose prepared states then serve every request.
     format!(
-        "SELECT _requests({group}, (CAST(timestamp AS BIGINT) - ({})) / {step_us}, duration_ms, is_error, \
-         {REQUESTS}, sample_weight) AS tallies FROM events WHERE {}",
-        Steps::of(scope).origin_us(),
-        scope.condition()
+        "SELECT tallies FROM (SELECT {SERVICE}, {} FROM events WHERE {} GROUP BY 1, 2, 3) \
+         WHERE CASE WHEN tallies <> '' THEN {place} END",
+        tallies("event_name, NULL, NULL"),
+        anywhere.condition()
     )
 }
 
@@ -97,9 +118,7 @@ impl Steps {
         let round = STEPS_S.into_iter().find(|step_s| *step_s >= least_s);
         let step_us = round.unwrap_or((least_s / 86_400 + 1) * 86_400) * 1_000_000;
         let first_us = scope.from_us.div_euclid(step_us) * step_us;
-        let is_shared = scope.service.is_empty()
-            && scope.search.is_empty()
-            && scope.to_us - scope.from_us <= SHARED_US_MAX;
+        let is_shared = scope.search.is_empty() && scope.to_us - scope.from_us <= SHARED_US_MAX;
         Self {
             counted_us: if is_shared {
                 step_us.min(PREPARED_STEPS_US[1])
@@ -135,9 +154,11 @@ impl Report {
     /// # Errors
     /// When the result is not that of the statement.
     pub fn of(scope: &Scope, table: &Table) -> Result<Self, Error> {
-        let json = table.text("tallies");
-        let tallies: Tallies = serde_json::from_str(json.unwrap_or_default())
-            .map_err(|error| ArrowError::JsonError(error.to_string()))?;
+        let mut tallies = Tallies::default();
+        for json in table.texts("tallies") {
+            let more = serde_json::from_str(json);
+            tallies.merge(&more.map_err(|error| ArrowError::JsonError(error.to_string()))?);
+        }
         let steps = Steps::of(scope);
         let tallies = tallies.coarser(steps.step_us / steps.counted_us);
         let mut groups = tallies.groups;

@@ -25,16 +25,19 @@ impl Service {
         let (mut work, mut done) = (WorkAhead::new(&self.engine, interval), None);
         let prepared_at = metrics::gauge!("watershed_views_prepared_timestamp_seconds");
         prepared_at.set(0.0);
+        let failures = metrics::counter!("watershed_views_failures_total");
+        failures.increment(0);
+        let mut was_failing = false;
         loop {
             tokio::time::sleep(interval).await;
             let start_us = now_us();
-            done = self
-                .prepare_views(&mut work, done, events_min)
-                .await
-                .unwrap_or_else(|error| {
-                    tracing::debug!(%error, "the built-in views were not prepared");
-                    None
-                });
+            let round = self.prepare_views(&mut work, done, events_min).await;
+            if let Some(error) = round.as_ref().err().filter(|_| !was_failing) {
+                tracing::warn!(%error, "the built-in views are not prepared, so their first visit may be slow; retrying");
+            }
+            was_failing = round.is_err();
+            failures.increment(was_failing.into());
+            done = round.ok().flatten();
             if done.is_some() {
                 prepared_at.set(start_us as f64 / 1e6);
             }
@@ -81,7 +84,7 @@ impl Service {
             .await?;
         Ok(work
             .for_views(&tenants, &statements, end_us)
-            .await
+            .await?
             .then_some(settled))
     }
 }

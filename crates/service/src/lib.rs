@@ -84,6 +84,7 @@ pub use watershed_reports::errors::{ErrorDetails, ErrorGroups, ErrorStatus};
 pub use watershed_reports::outliers::Outliers;
 pub use watershed_reports::patterns::LogPatterns;
 pub use watershed_reports::people::{Persons, PersonsWanted, Session as SessionSummary};
+pub use watershed_reports::prepared::names_sql;
 pub use watershed_reports::services::Report as ServiceReport;
 pub use watershed_reports::vitals::WebVitals;
 pub use watershed_reports::{FacetsRequest, FacetsResponse, Selection, sample};

@@ -47,10 +47,9 @@ impl Table {
         self.batches.iter().map(RecordBatch::num_rows).sum()
     }
 
-    /// The first text in a column.
-    #[must_use]
-    pub fn text(&self, column: &str) -> Option<&str> {
-        self.rows().find_map(|row| row.text(column))
+    /// The texts in a column.
+    pub fn texts(&self, column: &str) -> impl Iterator<Item = &str> {
+        self.rows().filter_map(move |row| row.text(column))
     }
 
     pub(crate) fn batches(&self) -> &[RecordBatch] {

@@ -157,8 +157,11 @@ impl Run {
     }
 
     fn key(&self, unit: &Unit) -> u128 {
-        let Gather { recipe, pinned, .. } = &*self.gather;
-        let all = [recipe.key.0, pinned.table_id(), unit.hash].map(u128::to_le_bytes);
+        self.key_in(self.gather.recipe.key.0, unit)
+    }
+
+    fn key_in(&self, recipe: u128, unit: &Unit) -> u128 {
+        let all = [recipe, self.gather.pinned.table_id(), unit.hash].map(u128::to_le_bytes);
         xxhash_rust::xxh3::xxh3_128(all.as_flattened())
     }
 
@@ -240,7 +243,7 @@ impl Run {
             return Ok(Some(held));
         }
         let plan = self.gather.recipe.over_states(held.batches)?;
-        let merged = self.compute(plan).await?;
+        let merged = self.compute(plan, bytes_max).await?;
         match self.unless_too_large(merged).await? {
             Some(large) if !is_last && large.memory.bytes() > bytes_max / 2 => {
                 self.send(large).await.map(|()| None)
@@ -328,7 +331,7 @@ impl Run {
             return Ok(Some(state));
         }
         let plan = recipe.over_rows(pinned, std::slice::from_ref(part), times, &self.context)?;
-        let mut computed = self.compute(plan).await?;
+        let mut computed = self.compute(plan, self.bytes_max()).await?;
         let is_kept = match &mut computed {
             Computed::Whole(state) => self.keep(&unit, state, is_spare).await?,
             Computed::TooLarge(..) => false,
@@ -342,9 +345,9 @@ impl Run {
         self.unless_too_large(computed).await
     }
 
-    async fn compute(&self, plan: Plan) -> Result<Computed> {
+    async fn compute(&self, plan: Plan, bytes_max: usize) -> Result<Computed> {
         let mut batches = checkpoint::insert(plan)?.execute(0, Arc::clone(&self.context))?;
-        let (mut state, bytes_max) = (State::empty(), self.bytes_max());
+        let mut state = State::empty();
         while let Some(batch) = batches.try_next().await? {
             if !state.add(
                 stored::relabelled(&batch, &self.gather.recipe.schema)?,

@@ -8,9 +8,9 @@ use datafusion::common::tree_node::TreeNode as _;
 use datafusion::common::{Result, not_impl_datafusion_err, not_impl_err};
 use datafusion::datasource::memory::MemorySourceConfig;
 use datafusion::execution::TaskContext;
-use datafusion::logical_expr::Volatility;
+use datafusion::logical_expr::{Operator, Volatility};
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
-use datafusion::physical_expr::expressions::lit;
+use datafusion::physical_expr::expressions::{BinaryExpr, Column as ColumnExpr, Literal, lit};
 use datafusion::physical_expr::projection::ProjectionExprs;
 use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_expr::{
@@ -26,7 +26,7 @@ use datafusion_proto::physical_plan::to_proto::{
 };
 use prost::Message as _;
 use watershed_lake::Pinned;
-use watershed_schema::TenantId;
+use watershed_schema::{Column, TenantId};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::times::Times;
@@ -70,11 +70,15 @@ impl Step {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Recipe {
     pub(super) tenant: TenantId,
     /// The hash of all of it, and the length of what was hashed.
     pub(super) key: (u128, usize),
+    /// The hash without `service`.
+    pub(super) shared_key: u128,
+    /// The condition for one service, if that is the first group. One scan can then prepare all services.
+    pub(super) service: Option<Expr>,
     /// The columns of a state.
     pub(super) schema: SchemaRef,
     scanned: SchemaRef,
@@ -105,13 +109,27 @@ impl Recipe {
             // A dynamic filter reaches another node as this constant.
             .filter(|one| !lit(true).eq(*one))
             .filter(|one| !(times.take(one) || drops_dynamic && plans::is_dynamic(one)));
+        let mut conditions = Vec::from_iter(conditions.cloned());
+        let is_by_service = partial
+            .group_expr()
+            .expr()
+            .first()
+            .is_some_and(|(group, _)| is_service(group));
+        let service = conditions
+            .iter()
+            .find(|one| is_by_service && service_in(one).is_some())
+            .cloned();
+        let name = service.as_ref().and_then(service_in);
+        conditions.retain(|one| name.is_none() || service_in(one) != name);
         let projection = source.projection().cloned();
         let mut recipe = Self {
             tenant: scan.tenant.clone(),
             key: (0, 0),
+            shared_key: 0,
+            service: service.clone(),
             schema: partial.schema(),
             scanned: Arc::clone(scan.config.file_schema()),
-            conditions: conditions.cloned().collect(),
+            conditions,
             projection: projection.ok_or_else(|| not_impl_datafusion_err!("no projection"))?,
             steps,
             groups: partial.group_expr().clone(),
@@ -120,8 +138,17 @@ impl Recipe {
             aggregated: partial.input_schema(),
         };
         let text = recipe.description(context)?;
-        recipe.key = (xxh3_128(&text), text.len());
+        recipe.shared_key = xxh3_128(&text);
+        recipe.key = match name {
+            Some(name) => (recipe.key_for(name), text.len() + name.len()),
+            None => (recipe.shared_key, text.len()),
+        };
         Ok((recipe, times))
+    }
+
+    /// The key of the same recipe with this service.
+    pub(super) fn key_for(&self, service: &str) -> u128 {
+        xxh3_128(&[&self.shared_key.to_le_bytes()[..], service.as_bytes()].concat())
     }
 
     fn description(&self, context: &TaskContext) -> Result<Vec<u8>> {
@@ -159,7 +186,7 @@ impl Recipe {
         // An engine that is compared with another one must compute its own states.
         let switches = Vec::from_iter(Optimization::ALL.iter().map(|one| runtime::is_on(*one)));
         Ok(encode(&(
-            (self.tenant.as_str(), zone, switches),
+            (self.tenant.as_str(), zone, switches, self.service.is_some()),
             scan,
             steps,
             groups,
@@ -183,7 +210,8 @@ impl Recipe {
             progress: &Progress::default(),
         };
         let conditions = times.conditions(&self.scanned)?.into_iter();
-        let predicate = conjunction_opt(conditions.chain(self.conditions.iter().cloned()));
+        let predicate =
+            conjunction_opt(conditions.chain(self.service.iter().chain(&self.conditions).cloned()));
         let rows = scan.rebuild(
             &context.runtime_env(),
             parts,
@@ -219,6 +247,22 @@ impl Recipe {
             mode, groups, calls, filters, input, schema,
         )?))
     }
+}
+
+fn is_service(expr: &Expr) -> bool {
+    expr.downcast_ref::<ColumnExpr>()
+        .is_some_and(|column| column.name() == Column::ServiceName.name())
+}
+
+/// The name in `service_name = '…'`.
+fn service_in(condition: &Expr) -> Option<&str> {
+    let binary = condition.downcast_ref::<BinaryExpr>()?;
+    let name = binary
+        .right()
+        .downcast_ref::<Literal>()?
+        .value()
+        .try_as_str()?;
+    name.filter(|_| *binary.op() == Operator::Eq && is_service(binary.left()))
 }
 
 fn varies(expr: &Expr) -> bool {

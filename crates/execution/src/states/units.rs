@@ -78,7 +78,13 @@ impl Unit {
             to_us: times.to_us.into_iter().chain([now_us]).min(),
             ..times
         };
-        in_periods(files.collect(), &PERIODS_US, ended)
+        // A settled hour has few files. To merge and keep their states costs more than to read them.
+        let periods_us = if is_prepared {
+            &PERIODS_US[..1]
+        } else {
+            &PERIODS_US
+        };
+        in_periods(files.collect(), periods_us, ended)
     }
 
     /// A hash that stays the same while the start of a range moves through the unit.

@@ -1,9 +1,11 @@
 //! The statements behind error groups.
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 use watershed_grouping::{EARLIER_RELEASES, MESSAGE_TYPE, REPORT_GAP_US, is_earlier};
 use watershed_panels::Labels;
 use watershed_query::{QueryError, SearchTerm, search_terms};
+use watershed_schema::Placeholders;
 use watershed_schema::sql::literal;
 
 use super::Marks;
@@ -179,6 +181,27 @@ fn group_of(marks: &Marks) -> String {
     }
 }
 
+/// The exceptions of some groups in a range, whatever the search.
+#[derive(Deserialize)]
+pub(super) struct Extent {
+    pub(super) from_us: i64,
+    pub(super) to_us: i64,
+    /// Whether each names its user, so that no trace is needed.
+    pub(super) names_users: bool,
+}
+
+/// The condition that `actor_id` is certainly no placeholder, and therefore the person.
+fn names_user(placeholders: &Placeholders) -> String {
+    let bare = r#"btrim(actor_id, '"'' ')"#;
+    let listed = String::from_iter(
+        placeholders
+            .ids()
+            .iter()
+            .map(|id| format!(", lower({})", literal(id))),
+    );
+    format!("((btrim({bare}, '0-') <> '' AND lower({bare}) NOT IN (''{listed})) IS TRUE)")
+}
+
 /// The statements of one request.
 pub(super) struct Statements<'a> {
     pub(super) selection: &'a Selection,
@@ -204,7 +227,9 @@ impl<'a> Statements<'a> {
 
     /// Seeks the exceptions only between these times. The other events of their traces may be outside.
     pub(super) fn narrow(&mut self, from_us: i64, to_us: i64) {
-        self.selected = format!("{} AND {}", between(from_us, to_us), self.selected);
+        for condition in self.parts.iter_mut().chain([&mut self.selected]) {
+            *condition = format!("{} AND {condition}", between(from_us, to_us));
+        }
     }
 
     /// The condition for the events of some groups.
@@ -276,37 +301,58 @@ impl<'a> Statements<'a> {
         )
     }
 
-    /// The table `affected`: each group's persons, who are named by the exception or else by another event of its trace.
-    fn affected(&self, groups: &[&str]) -> String {
+    /// The times of each actor of some groups, whatever the search. `CASE` is there as in [`Self::extreme`].
+    pub(super) fn actors(&self, groups: &[&str], condition: &str) -> String {
         format!(
-            "WITH reports AS (
-               SELECT DISTINCT {} AS fingerprint, trace_id, person_id AS own FROM events WHERE {} AND {}),
-             affected AS (
-               SELECT fingerprint, coalesce(own, other) AS who FROM reports LEFT JOIN (
-                 SELECT trace_id, person_id AS other FROM events
-                 WHERE {} AND (actor_id IS NOT NULL OR anonymous_id IS NOT NULL)) AS known
-               ON reports.trace_id = known.trace_id)",
+            "SELECT * FROM (SELECT {} AS fingerprint, actor_id, min_us, max_us FROM (
+               SELECT error_fingerprint, actor_id, CAST(min(timestamp) AS BIGINT) AS min_us, CAST(max(timestamp) AS BIGINT) AS max_us
+               FROM events WHERE {} AND {MAY_BE_EXCEPTION} GROUP BY 1, 2))
+             WHERE CASE WHEN min_us <= max_us THEN fingerprint IN ({}) AND {condition} END",
             group_of(self.marks),
-            self.selected,
-            self.of_groups(groups),
-            between(self.selection.from_us, self.selection.to_us)
+            between(self.selection.from_us, self.selection.to_us),
+            list(groups.iter().copied())
         )
     }
 
-    pub(super) fn person_counts(&self, groups: &[&str]) -> String {
-        let affected = self.affected(groups);
+    /// The [`Extent`] of some groups.
+    pub(super) fn extent(&self, groups: &[&str], placeholders: &Placeholders) -> String {
         format!(
-            "{affected} SELECT fingerprint, count(DISTINCT who) AS value FROM affected GROUP BY 1"
+            "SELECT min(min_us) AS from_us, max(max_us) AS to_us, bool_and({}) AS names_users FROM ({}) HAVING count(*) > 0",
+            names_user(placeholders),
+            self.actors(groups, "true")
         )
     }
 
-    /// The first persons of a group, each with the number of all.
-    pub(super) fn persons(&self, group: &str) -> String {
-        let affected = self.affected(&[group]);
-        format!(
-            "{affected} SELECT who, count(*) OVER () AS total
-             FROM (SELECT DISTINCT who FROM affected WHERE who IS NOT NULL) ORDER BY 1 LIMIT 20"
-        )
+    /// SQL for each group's persons, who are named by the exception or else by another event of its trace.
+    pub(super) fn affected(
+        &self,
+        groups: &[&str],
+        names_users: bool,
+        placeholders: &Placeholders,
+    ) -> String {
+        let (mut all, mut sought) = (Vec::new(), self.of_groups(groups));
+        if !self.selection.has_search() {
+            let is_named = names_user(placeholders);
+            all.push(format!(
+                "SELECT fingerprint, actor_id AS who FROM ({})",
+                self.actors(groups, &is_named)
+            ));
+            sought = format!("{sought} AND NOT {is_named}");
+        }
+        if all.is_empty() || !names_users {
+            all.extend(self.parts.iter().map(|part| {
+                format!(
+                    "SELECT fingerprint, coalesce(own, other) AS who FROM (
+                       SELECT DISTINCT {} AS fingerprint, trace_id, person_id AS own FROM events WHERE {part} AND {sought}) AS reports
+                     LEFT JOIN (SELECT trace_id, person_id AS other FROM events
+                       WHERE {} AND trace_id IS NOT NULL AND (actor_id IS NOT NULL OR anonymous_id IS NOT NULL)) AS known
+                     ON reports.trace_id = known.trace_id",
+                    group_of(self.marks),
+                    between(self.selection.from_us, self.selection.to_us)
+                )
+            }));
+        }
+        all.join(" UNION ALL ")
     }
 
     /// The newest events of a group.

@@ -33,6 +33,8 @@ const LOOKUPS: &[Case] = &[
     ("/v1/search/traces?$day&whole=true&q=actor_id:user450x+is_error:true", "$trace"),
     (r#"/v1/search/sessions {"from": "$from", "to": "$to"}"#, "user0x"),
     ("/v1/errors?$day&q=actor_id:user450x", "LockError"),
+    ("/v1/errors?$day&q=actor_id:user450x&persons=true", r#""persons":1"#),
+    ("/v1/search?$day&q=word:user450x", "$trace"),
     ("/v1/persons?$day&total=false", "user0x"),
     (r#"/v1/sql {"sql": "SELECT b.log_message FROM events a JOIN events b USING (trace_id) WHERE a.actor_id = 'user450x'"}"#, "receipt"),
     ("/jaeger/api/traces?service=web&limit=20&start=$from_us&end=$to_us", "web"),
@@ -45,6 +47,7 @@ const LOOKUPS: &[Case] = &[
 #[rustfmt::skip]
 const SUMMARIES: &[Case] = &[
     ("/v1/services?$day", "web"),
+    ("/v1/services?$day&service=web", "GET /"),
     ("/v1/errors?$day", "LockError"),
     ("/v1/errors/$fingerprint?$day", "$trace"),
     (r#"/v1/facets {"from": "$from", "to": "$to", "bucket_ms": 1800000, "filters": ["true"],

@@ -1,18 +1,26 @@
 //! Computes the states of settled files for a built-in view, each file once.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use arrow::array::AsArray as _;
 use bytes::Bytes;
-use datafusion::common::Result;
+use datafusion::common::{DataFusionError, Result};
 use parking_lot::Mutex;
 use watershed_lake::FileToRead;
 
-use super::{Gather, Run};
+use super::{Computed, Gather, Run, State};
 use crate::runtime::check_cancelled;
 use crate::scan::lake::portable::FilePart;
 use crate::states::ahead::{Ahead, Preparation, RECENT_US};
+use crate::states::recipe::Recipe;
+use crate::states::stored;
 use crate::states::times::Times;
 use crate::states::units::{Rows, Unit};
+
+/// With more services or larger states in a file, each visit computes those of its own service.
+const SERVICES_MAX: usize = 512;
+const SERVICES_BYTES_MAX: usize = 32 << 20;
 
 fn last_us(part: &FilePart) -> i64 {
     part.file.statistics.times_us().map_or(0, |(_, last)| last)
@@ -30,7 +38,7 @@ impl Gather {
             .retain(|part| part.file.is_settled() && is_own(&part.file));
         self.parts
             .sort_by_key(|part| std::cmp::Reverse(last_us(part)));
-        self.ahead = Some(round.start_round(self.recipe.key.0 ^ self.pinned.table_id()));
+        self.ahead = Some(round.start_round(self.recipe.shared_key ^ self.pinned.table_id()));
         self.recent_us = Some(round.recent_us());
         self
     }
@@ -40,7 +48,7 @@ impl Gather {
     pub fn is_prepared(&self) -> bool {
         self.pinned
             .states()
-            .has(&self.recipe.tenant, self.recipe.key.0)
+            .has(&self.recipe.tenant, self.recipe.shared_key)
     }
 }
 
@@ -58,7 +66,7 @@ impl Run {
         } = &*self.gather;
         pinned
             .states()
-            .insert(&recipe.tenant, recipe.key.0, Bytes::new(), &[], false)
+            .insert(&recipe.tenant, recipe.shared_key, Bytes::new(), &[], false)
             .await;
         // A file is met once more when it is no longer recent.
         let name = |part: &FilePart| whole(part).hash ^ u128::from(last_us(part) >= recent_us);
@@ -77,6 +85,9 @@ impl Run {
     }
 
     async fn prepare_file(self: &Arc<Self>, part: &FilePart, recent_us: i64) -> Result<()> {
+        if self.gather.recipe.service.is_some() {
+            return self.prepare_services(part).await;
+        }
         let (states, tenant) = (self.gather.pinned.states(), &self.gather.recipe.tenant);
         let has = |unit: &Unit| states.has(tenant, self.key(unit));
         let file = Arc::new(whole(part));
@@ -104,5 +115,57 @@ impl Run {
         }
         states.release(tenant, self.key(&file), true).await;
         Ok(())
+    }
+
+    /// Keeps a state for each service of a file. Those of slices would be nearly as large as their rows.
+    async fn prepare_services(&self, part: &FilePart) -> Result<()> {
+        let Gather { recipe, pinned, .. } = &*self.gather;
+        let (states, file) = (pinned.states(), whole(part));
+        if states.has(&recipe.tenant, self.key_in(recipe.shared_key, &file)) {
+            return Ok(());
+        }
+        let all = match self.of_all_services(part).await {
+            Err(error) if matches!(error.find_root(), DataFusionError::ResourcesExhausted(_)) => {
+                State::empty()
+            }
+            all => all?,
+        };
+        let mut services = BTreeMap::<_, Vec<_>>::new();
+        for batch in &all.batches {
+            let names = batch.column(0).as_string::<i32>().iter().enumerate();
+            for (row, name) in names.filter_map(|(row, name)| Some((row, name?))) {
+                services
+                    .entry(recipe.key_for(name))
+                    .or_default()
+                    .push(batch.slice(row, 1));
+            }
+        }
+        // An empty state records that the file is done.
+        let mut kept = Vec::from_iter(services.into_iter().take(SERVICES_MAX));
+        kept.push((recipe.shared_key, Vec::new()));
+        for (key, rows) in kept {
+            let (key, bytes) = (
+                self.key_in(key, &file),
+                stored::encode(&rows, &recipe.schema)?,
+            );
+            let paths = std::slice::from_ref(&part.file.path);
+            states
+                .insert(&recipe.tenant, key, bytes, paths, false)
+                .await;
+            states.release(&recipe.tenant, key, true).await;
+        }
+        Ok(())
+    }
+
+    /// It is empty if it is too large.
+    async fn of_all_services(&self, part: &FilePart) -> Result<State> {
+        let mut recipe = Recipe::clone(&self.gather.recipe);
+        recipe.service = None;
+        let parts = std::slice::from_ref(part);
+        let plan = recipe.over_rows(&self.gather.pinned, parts, Times::default(), &self.context)?;
+        Ok(match self.compute(plan, SERVICES_BYTES_MAX).await? {
+            Computed::Whole(all) => all,
+            Computed::TooLarge(..) => State::empty(),
+        })
     }
 }

@@ -68,7 +68,13 @@ impl Shop {
     async fn prepare(&mut self, end_us: i64) {
         let mut work = WorkAhead::new(&self.restart().await, Duration::ZERO);
         let statements = prepared::statements(end_us).expect("valid");
-        let rounds = async { while !work.for_views(&tenants(), &statements, end_us).await {} };
+        let rounds = async {
+            while !work
+                .for_views(&tenants(), &statements, end_us)
+                .await
+                .expect("prepares")
+            {}
+        };
         tokio::time::timeout(LIMITS.deadline, rounds)
             .await
             .expect("ends");
@@ -274,6 +280,58 @@ async fn errors_of_a_user_are_looked_up_by_trace() {
     assert_eq!(
         found,
         groups(&reader(&engine.without(Optimization::ALL)), &own, &none).await
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn persons_of_errors_are_read_only_for_exceptions_without_a_user() {
+    let mut shop = Shop::new().await;
+    shop.prepare(END_US).await;
+    let reader = reader(&shop.restart().await);
+    let persons = async |search| {
+        let found = reader
+            .errors(&selection(search, 0), &Marks::default(), None, true)
+            .await;
+        json!(found.unwrap())["groups"][0]["persons"].take()
+    };
+    assert_eq!((persons("").await, shop.files_read()), (json!(9), 0));
+    let mut batch = BatchBuilder::new(TenantId::default(), 0);
+    for (column, value) in [
+        (Column::ActorId, " 'Guest'"),
+        (Column::ActorId, "00-0"),
+        (Column::ActorId, "new"),
+        (Column::AnonymousId, "visitor"),
+        (Column::TraceId, &trace(7)),
+        (Column::TraceId, &trace(400)),
+    ] {
+        add_error(&mut batch, "default row 1 is locked", column, value);
+    }
+    shop.hot.push(SHARD, Arc::new(batch.finish().unwrap()));
+    assert_eq!(
+        [
+            persons("").await,
+            persons("locked").await,
+            persons("actor_id:u7").await
+        ],
+        [12, 12, 1]
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn failed_work_ahead_reports_its_cause_and_prepares_the_rest() {
+    let mut shop = Shop::new().await;
+    let mut work = WorkAhead::new(&shop.restart().await, Duration::ZERO);
+    let statements = ["CAST(error_type AS INT)", "error_type"]
+        .map(|value| format!("SELECT max({value}) FROM events"));
+    let error = work
+        .for_views(&tenants(), &statements, END_US)
+        .await
+        .unwrap_err();
+    assert!(error.to_string().contains("cast"), "{error}");
+    assert!(
+        shop.states()
+            .iter()
+            .any(|state| state.contains("LockError"))
     );
 }
 

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use watershed_schema::sql::literal;
 use watershed_schema::{COMPUTED, Column, Kind};
 use watershed_service::sample::Counts;
-use watershed_service::{Listing, Refusal, function_names};
+use watershed_service::{Listing, Refusal, function_names, names_sql};
 
 use super::{Outcome, Tool, without};
 use crate::http::api::FieldType;
@@ -27,6 +27,11 @@ const LATE_PATHS: [&str; 3] = ["attributes.", "context.", "data."];
 const TYPES_MAX: usize = 20;
 const SERVICES_MAX: usize = 10;
 const NAMES_MAX: usize = 15;
+const _: () = assert!(SERVICES_MAX <= NAMES_MAX);
+/// The values of `grouping(service_name, event_name)`.
+const OF_SERVICE: u8 = 1;
+const OF_NAME: u8 = 2;
+const OF_TYPE: u8 = 3;
 const EXAMPLES_MAX: usize = 4;
 const EXAMPLES_BYTES_MAX: usize = 60;
 
@@ -117,25 +122,40 @@ async fn metrics(call: &Call, times: &Times, page: (usize, usize)) -> Outcome {
 /// The types of the events, each with its most frequent services and names.
 async fn types(call: &Call, condition: &str) -> Result<Vec<Value>, Refusal> {
     let sql = format!(
-        "SELECT event_type, count(*) AS events, max(timestamp) AS newest FROM events WHERE {condition} \
-         GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT {TYPES_MAX}"
+        "SELECT event_type, part, left(name, 100) AS name, events, newest FROM (
+           SELECT *, row_number() OVER (PARTITION BY event_type, part ORDER BY events DESC, name) AS place,
+             max(events) OVER (PARTITION BY event_type) AS total
+           FROM (SELECT event_type, grouping(service_name, event_name) AS part, coalesce(service_name, event_name) AS name,
+               sum(n) AS events, max(latest) AS newest
+             FROM ({}) GROUP BY GROUPING SETS ((event_type), (event_type, service_name), (event_type, event_name)))
+           WHERE name IS NOT NULL OR part = {OF_TYPE})
+         WHERE place <= {NAMES_MAX} + 1 ORDER BY total DESC, event_type, place, part LIMIT {}",
+        names_sql(condition),
+        TYPES_MAX * (2 * NAMES_MAX + 3)
     );
-    let mut types = select(call, sql).await?;
-    for (column, limit) in [("service_name", SERVICES_MAX), ("event_name", NAMES_MAX)] {
-        let sql = format!(
-            "SELECT event_type, CASE WHEN place > {limit} THEN '…' ELSE left({column}, 100) END AS name FROM ( \
-               SELECT event_type, {column}, row_number() OVER (PARTITION BY event_type ORDER BY count(*) DESC, {column}) AS place \
-               FROM events WHERE {condition} AND {column} IS NOT NULL GROUP BY 1, 2) \
-             WHERE place <= {limit} + 1 ORDER BY place, event_type LIMIT {}",
-            TYPES_MAX * (limit + 1)
-        );
-        let rows = select(call, sql).await?;
-        for kind in &mut types {
+    let (rows, mut types) = (select(call, sql).await?, Vec::new());
+    for kind in rows
+        .iter()
+        .filter(|row| row["part"] == OF_TYPE)
+        .take(TYPES_MAX)
+    {
+        let names = |part: u8, limit: usize| {
             let own = rows
                 .iter()
-                .filter(|row| row["event_type"] == kind["event_type"]);
-            kind[format!("{column}s")] = own.map(|row| row["name"].clone()).collect();
-        }
+                .filter(|row| row["event_type"] == kind["event_type"] && row["part"] == part);
+            let name = |(at, row): (usize, &Value)| {
+                if at < limit {
+                    row["name"].clone()
+                } else {
+                    json!("…")
+                }
+            };
+            Value::from_iter(own.take(limit + 1).enumerate().map(name))
+        };
+        let mut line = without(kind.clone(), &["part"]);
+        line["service_names"] = names(OF_SERVICE, SERVICES_MAX);
+        line["event_names"] = names(OF_NAME, NAMES_MAX);
+        types.push(line);
     }
     Ok(types)
 }
