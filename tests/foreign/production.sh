@@ -82,9 +82,9 @@ prints() {
   output=$("${@:2}") && [[ $output =~ $1 ]]
 }
 
-# answers STATUS NODE KEY PATH BODY
+# answers STATUS NODE KEY PATH BODY. Over HTTP/2, curl 7.88 often reports a stream error in place of a refusal.
 answers() {
-  prints "^$1$" curl -s -o /dev/null -w '%{http_code}' --connect-to "::$2:" "https://$NAME:4318/v1/$4" -H "x-api-key: $3" --json "$5"
+  prints "^$1$" curl -sS --http1.1 -o /dev/null -w '%{http_code}' --connect-to "::$2:" "https://$NAME:4318/v1/$4" -H "x-api-key: $3" --json "$5"
 }
 
 # has_events COUNT CONDITION: on each node.
