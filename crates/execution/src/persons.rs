@@ -77,9 +77,15 @@ impl ScalarUDFImpl for PersonOf {
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let [users, devices] = [0, 1].map(|at| call.args[at].to_array(call.number_rows));
         let (users, devices) = (users?, devices?);
-        let persons = self
-            .links()?
-            .persons(users.as_string(), devices.as_string());
+        let links = self.links()?;
+        let is_real = |id: &str| !links.placeholders().contains(id);
+        // Most telemetry has no anonymous ids.
+        if devices.null_count() == devices.len()
+            && users.as_string::<i32>().iter().flatten().all(is_real)
+        {
+            return Ok(ColumnarValue::Array(users));
+        }
+        let persons = links.persons(users.as_string(), devices.as_string());
         let bytes = persons.iter().flatten().map(|person| person.len()).sum();
         crate::runtime::Scope::current().allow_result(self.name(), persons.len(), bytes)?;
         let mut texts = StringBuilder::with_capacity(persons.len(), bytes);

@@ -47,7 +47,7 @@ impl Kind {
 }
 
 struct Counts {
-    number: usize,
+    number: u32,
     /// The actors that left, and those that went on.
     actors: [usize; 2],
     trace_id: Option<String>,
@@ -57,7 +57,7 @@ struct Counts {
 pub(super) struct Features {
     counts: HashMap<(Kind, String), Counts>,
     /// Numbers of a feature and of an actor.
-    holders: HashSet<(usize, u32)>,
+    holders: HashSet<(u32, u32)>,
     /// The memory of the last label.
     label: String,
 }
@@ -82,7 +82,9 @@ impl Features {
         if kind.is_sampled() && !subject.is_sampled {
             return 0;
         }
-        let (number, mut bytes) = (self.counts.len(), 0);
+        let number =
+            u32::try_from(self.counts.len()).expect("invariant: more do not fit into memory");
+        let mut bytes = 0;
         let mut key = (kind, std::mem::take(&mut self.label));
         key.1.clear();
         key.1.extend(label.iter().copied());
@@ -100,7 +102,7 @@ impl Features {
         self.label = key.1;
         if self.holders.insert((counts.number, subject.number)) {
             counts.actors[usize::from(!subject.has_left)] += 1;
-            bytes += 2 * HOLDER_BYTES;
+            bytes += HOLDER_BYTES;
         }
         // The least id, so that the order of the scan does not show.
         if let Some(id) = trace_id.filter(|_| subject.has_left)

@@ -1,7 +1,6 @@
 //! Features that an actor had at the previous step. Later ones could be effects of going on.
 
-use std::collections::BTreeMap;
-
+use datafusion::common::HashMap;
 use datafusion::prelude::{col, lit};
 use serde_json::{Map, Value};
 use watershed_query::QueryError;
@@ -76,7 +75,7 @@ async fn add_traits(
     scans: &mut Scans<'_>,
     features: &mut Features,
 ) -> Result<(), QueryError> {
-    let mut latest = BTreeMap::<(u32, String), (i64, Option<String>)>::new();
+    let mut latest = HashMap::<(u32, String), (i64, Option<String>)>::default();
     let take = |event: &Event<'_>| {
         let [actor, traits] = event.texts();
         let subject = subjects.find_sampled(actor);

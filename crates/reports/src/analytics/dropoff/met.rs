@@ -5,14 +5,14 @@
 //! A job that starts a trace of its own belongs to the actors of the traces that it links to.
 
 use std::collections::BTreeSet;
-use std::hash::{BuildHasher as _, RandomState};
 
+use datafusion::common::HashMap;
 use datafusion::logical_expr::Expr;
-use datafusion::prelude::col;
+use datafusion::prelude::{col, lit};
 use watershed_query::QueryError;
 use watershed_query::analysis::field::Field;
 use watershed_query::analysis::range::Range;
-use watershed_schema::Column;
+use watershed_schema::{Column, key_hash};
 use watershed_traces::tree::Link;
 
 use super::features::{Features, Kind};
@@ -28,43 +28,42 @@ pub(super) const HAS_FAILED: &str = "is_error OR error_type IS NOT NULL";
 /// A request, or a call that a service or a page has made.
 pub(super) const IS_SLOW: &str = "duration_ms > 1000 AND (is_request OR span_kind = 'client' \
     OR snippet_initiator IN ('fetch', 'xmlhttprequest'))";
+/// The part of [`IS_SLOW`] that is tested for every event.
+const IS_LONG: &str = "duration_ms > 1000";
 
 const STARTS_TRACE: &str = "is_request AND parent_id IS NULL";
 
 /// The actors that have each session or trace, by the hash of its id.
 #[derive(Default)]
 struct Links {
-    hasher: RandomState,
-    actors: BTreeSet<(u64, u32)>,
-    /// The last id and its actors. The events of a trace are adjacent.
-    last: (String, Vec<u32>),
+    /// The first actor, and whether there are others.
+    first: HashMap<u64, (u32, bool)>,
+    others: BTreeSet<(u64, u32)>,
 }
 
 impl Links {
     /// Returns the bytes that this adds.
     fn add(&mut self, id: &str, actor: u32) -> usize {
-        let is_new = self.actors.insert((self.hasher.hash_one(id), actor));
-        self.last
-            .1
-            .extend((is_new && self.last.0 == id).then_some(actor));
-        usize::from(is_new) * LINK_BYTES
+        let (hash, before) = (key_hash(id), self.first.len() + self.others.len());
+        let (first, has_others) = self.first.entry(hash).or_insert((actor, false));
+        if *first != actor {
+            *has_others = true;
+            self.others.insert((hash, actor));
+        }
+        (self.first.len() + self.others.len() - before) * LINK_BYTES
     }
 
-    fn of(&mut self, id: Option<&str>) -> &[u32] {
-        let Some(id) = id.filter(|_| !self.actors.is_empty()) else {
-            return &[];
-        };
-        if self.last.0 != id {
-            let hash = self.hasher.hash_one(id);
-            id.clone_into(&mut self.last.0);
-            self.last.1.clear();
-            (self.last.1).extend(
-                self.actors
-                    .range((hash, 0)..=(hash, u32::MAX))
-                    .map(|link| link.1),
-            );
+    #[inline]
+    fn each(&self, id: Option<&str>, mut take: impl FnMut(u32)) {
+        if let Some(hash) = id.filter(|_| !self.first.is_empty()).map(key_hash)
+            && let Some(&(first, has_others)) = self.first.get(&hash)
+        {
+            take(first);
+            if has_others {
+                let others = self.others.range((hash, 0)..=(hash, u32::MAX));
+                others.for_each(|link| take(link.1));
+            }
         }
-        &self.last.1
     }
 }
 
@@ -77,37 +76,41 @@ struct Owners<'a> {
 
 impl Owners<'_> {
     /// Sets `found` to the actors that met an event whose first texts are its actor, session and trace.
-    fn find(&mut self, event: &Event<'_>, follows_traces: bool, found: &mut Vec<Subject>) {
-        let [actor, session, trace] = event.texts();
-        let own = actor.and_then(|actor| self.subjects.find(actor));
-        // On a shared device, an event with an actor is that actor's alone.
-        let trace = trace.filter(|_| follows_traces && own.is_none());
-        let session = session.filter(|_| actor.is_none());
+    fn find(&self, event: &Event<'_>, follows_traces: bool, found: &mut Vec<Subject>) {
         found.clear();
-        found.extend(own);
-        for linked in [
-            self.sessions.of(session),
-            self.traces.of(trace),
-            self.jobs.of(trace),
-        ] {
-            found.extend(linked.iter().map(|number| self.subjects.get(*number)));
+        let mut meet = |one: Subject| {
+            if (one.reached_us - SKEW_US..=one.until_us).contains(&event.at_us) {
+                found.push(one);
+            }
+        };
+        let subjects = self.subjects;
+        // On a shared device, an event with an actor is that actor's alone.
+        match event.text(0).map(|actor| subjects.find(actor)) {
+            Some(Some(own)) => return meet(own),
+            Some(None) => {}
+            None => (self.sessions).each(event.text(1), |number| meet(subjects.get(number))),
         }
-        found.retain(|one| (one.reached_us - SKEW_US..=one.until_us).contains(&event.at_us));
+        if follows_traces {
+            let trace = event.text(2);
+            self.traces.each(trace, |number| meet(subjects.get(number)));
+            self.jobs.each(trace, |number| meet(subjects.get(number)));
+        }
     }
 
     /// Finds the traces whose root links to a trace of an actor.
     async fn find_jobs(&mut self, range: Range, scans: &mut Scans<'_>) -> Result<(), QueryError> {
         let links = Field::Path(Column::Data.name(), "links".to_owned()).text();
-        let is_job = (scans.source.condition(STARTS_TRACE)?).and(links.clone().is_not_null());
+        // Few spans have links, so the other columns are rarely read.
+        let has_links = column(Column::Data).like(lit("%links%"));
+        let is_job = has_links.and(scans.source.condition(STARTS_TRACE)?);
         let take = |event: &Event<'_>| {
             let [Some(trace), links] = event.texts() else {
                 return 0;
             };
             let mut bytes = 0;
             for link in Link::all(links) {
-                for actor in self.traces.of(Some(&link.trace_id)) {
-                    bytes += self.jobs.add(trace, *actor);
-                }
+                let add = |actor| bytes += self.jobs.add(trace, actor);
+                self.traces.each(Some(&link.trace_id), add);
             }
             bytes
         };
@@ -163,43 +166,37 @@ pub(super) async fn add(
 
     let mut found = Vec::new();
     let take = |event: &Event<'_>| {
-        let trace = event.text(2).unwrap_or_default();
         owners.find(event, false, &mut found);
-        found
-            .iter()
-            .map(|subject| owners.traces.add(trace, subject.number))
-            .sum()
+        let add = |one: &Subject| {
+            owners
+                .traces
+                .add(event.text(2).unwrap_or_default(), one.number)
+        };
+        found.iter().map(add).sum()
     };
-    let is_linked = has_actor.or(has_session);
+    // Skipping every other row would cost a scan more than returning it.
     scans
-        .events(
-            range,
-            is_linked.clone().and(has_trace.clone()),
-            ids.clone(),
-            take,
-        )
+        .events(range, has_trace.clone(), ids.clone(), take)
         .await?;
 
     owners.find_jobs(range, scans).await?;
 
     let source = scans.source;
     let (is_error, is_slow) = (source.condition(HAS_FAILED)?, source.condition(IS_SLOW)?);
-    let is_signal = is_error.clone().or(is_slow.clone());
+    let is_signal = is_error.clone().or(source.condition(IS_LONG)?);
     let as_text = |value| datafusion::logical_expr::cast(value, arrow::datatypes::DataType::Utf8);
     let details = SIGNAL.map(column).into_iter().chain([is_error, is_slow]);
     let texts = Vec::from_iter(ids.into_iter().chain(details.map(as_text)));
-    let has_id = is_linked.or(has_trace);
+    let has_id = has_trace.or(has_session).or(has_actor);
     let take = |event: &Event<'_>| {
-        let label = [
-            service(event),
-            "@",
-            event.text(RELEASE_TEXTS - 1).unwrap_or_default(),
-        ];
+        let mut bytes = 0;
         owners.find(event, true, &mut found);
-        found
-            .iter()
-            .map(|subject| features.add(*subject, Kind::Release, &label, event.text(2)))
-            .sum()
+        for subject in found.iter().filter(|subject| subject.is_sampled) {
+            let version = event.text(RELEASE_TEXTS - 1).unwrap_or_default();
+            let label = [service(event), "@", version];
+            bytes += features.add(*subject, Kind::Release, &label, event.text(2));
+        }
+        bytes
     };
     let has_release = column(Column::ServiceVersion)
         .is_not_null()

@@ -2,15 +2,16 @@
 
 use arrow::array::{Array as _, AsArray as _, RecordBatch, StringArray};
 use arrow::datatypes::TimestampMicrosecondType;
+use datafusion::common::HashMap;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::logical_expr::Expr;
 use datafusion::prelude::{DataFrame, col};
 use futures::TryStreamExt as _;
 use watershed_query::QueryError;
+use watershed_query::analysis::Window;
 use watershed_query::analysis::range::Range;
 use watershed_query::analysis::run::{Analysis as _, total};
 use watershed_query::analysis::source::{EVENTS, HOT, Source};
-use watershed_query::analysis::{Texts, Window};
 use watershed_schema::{Column, key_hash};
 
 use crate::analytics::funnel::{ACTOR, Funnel, attempts};
@@ -21,6 +22,8 @@ const FOLLOWED_US: i64 = 30 * 60 * 1_000_000;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Subject {
     pub(super) number: u32,
+    /// Bits of the hash of its id, which decide whether it is sampled.
+    lot: u16,
     pub(super) has_left: bool,
     /// Whether the features that nearly all actors have are counted for it.
     pub(super) is_sampled: bool,
@@ -32,7 +35,8 @@ pub(super) struct Subject {
 
 #[derive(Default)]
 pub(super) struct Subjects {
-    ids: Texts,
+    /// By the hash of the id.
+    numbers: HashMap<u64, u32>,
     all: Vec<Subject>,
 }
 
@@ -60,22 +64,28 @@ impl Subjects {
                 };
                 let deadline_us = times[window_start].saturating_add(funnel.rules.within_us);
                 let went_on_us = times.get(previous + 1).copied();
+                let number = u32::try_from(subjects.all.len()).map_err(QueryError::internal)?;
+                let hash = key_hash(ids.as_string::<i32>().value(row));
+                subjects.numbers.insert(hash, number);
                 subjects.all.push(Subject {
-                    number: subjects.ids.code(ids.as_string(), row),
+                    number,
+                    lot: (hash >> 48) as u16,
                     has_left: went_on_us.is_none(),
                     is_sampled: true,
                     reached_us,
                     until_us: went_on_us.unwrap_or(deadline_us.min(reached_us + FOLLOWED_US)),
                 });
             }
-            Ok(subjects.ids.size() + subjects.all.capacity() * size_of::<Subject>())
+            Ok(subjects.numbers.allocation_size() + subjects.all.capacity() * size_of::<Subject>())
         };
         scans.run(funnel.plan(scans.source)?, take).await?;
         Ok((subjects, [events, hot]))
     }
 
     pub(super) fn find(&self, id: &str) -> Option<Subject> {
-        self.ids.find(id).map(|number| self.get(number))
+        self.numbers
+            .get(&key_hash(id))
+            .map(|number| self.get(*number))
     }
 
     pub(super) fn find_sampled(&self, id: Option<&str>) -> Option<Subject> {
@@ -87,15 +97,15 @@ impl Subjects {
         let (sizes, mut sampled) = (self.sizes(), [0; 2]);
         for subject in &mut self.all {
             let side = usize::from(!subject.has_left);
-            let hash = key_hash(self.ids.text(subject.number).unwrap_or_default());
-            subject.is_sampled = hash % (sizes[side] as u64) < wanted;
+            subject.is_sampled =
+                u64::from(subject.lot) * (sizes[side] as u64) < wanted << u16::BITS;
             sampled[side] += usize::from(subject.is_sampled);
         }
         sampled
     }
 
     pub(super) fn get(&self, number: u32) -> Subject {
-        self.all[number as usize - 1]
+        self.all[number as usize]
     }
 
     /// The numbers of actors that left and that went on.
@@ -128,6 +138,7 @@ pub(super) struct Event<'a> {
 }
 
 impl<'a> Event<'a> {
+    #[inline]
     pub(super) fn text(&self, place: usize) -> Option<&'a str> {
         let texts = self.columns[place];
         texts.is_valid(self.row).then(|| texts.value(self.row))
