@@ -3,11 +3,11 @@
 
 use std::sync::Arc;
 
-use arrow::array::{AsArray as _, BooleanArray, StringArray};
-use arrow::datatypes::DataType;
+use arrow::array::{Array as _, AsArray as _, BooleanArray, BooleanBufferBuilder, StringArray};
+use arrow::datatypes::{ArrowNativeType as _, DataType};
 use datafusion::common::{Result, ScalarValue, internal_err};
 use datafusion::logical_expr::ColumnarValue;
-use memchr::memmem::Finder;
+use memchr::memmem::{self, Finder};
 
 use super::internal::map_values;
 
@@ -36,21 +36,34 @@ pub(super) fn invoke(arguments: &[ColumnarValue]) -> Result<ColumnarValue> {
     internal_err!("ILIKE: the pattern is not a substring")
 }
 
+/// Searches the bytes of all rows at once, because most rows are short and few match.
 fn search(texts: &StringArray, part: &str) -> BooleanArray {
     let part = part.to_ascii_lowercase();
-    let (finder, mut lower) = (Finder::new(&part), String::new());
-    BooleanArray::from_unary(texts, |text| {
-        if text.len() < part.len() {
-            return false;
+    let (finder, offsets) = (Finder::new(&part), texts.value_offsets());
+    let (first, last) = (offsets[0].as_usize(), offsets[texts.len()].as_usize());
+    let all = &texts.value_data()[first..last];
+    let has = |sign: &str| memmem::find(all, sign.as_bytes()).is_some();
+    if part.is_empty() || !all.is_ascii() && (has(KELVIN_SIGN) || has(LONG_S)) {
+        return BooleanArray::from_unary(texts, |text| {
+            let plain = text.replace(KELVIN_SIGN, "k").replace(LONG_S, "s");
+            plain.to_ascii_lowercase().contains(&part)
+        });
+    }
+    let (lower, mut found) = (
+        all.to_ascii_lowercase(),
+        BooleanBufferBuilder::new(texts.len()),
+    );
+    found.append_n(texts.len(), false);
+    let (mut end, mut next_row) = (0, 0);
+    while let Some(distance) = finder.find(&lower[end..]) {
+        let start = end + distance;
+        while end <= start {
+            next_row += 1;
+            end = offsets[next_row].as_usize() - first;
         }
-        if !text.is_ascii() && (text.contains(KELVIN_SIGN) || text.contains(LONG_S)) {
-            lower = text.replace(KELVIN_SIGN, "k").replace(LONG_S, "s");
-        } else {
-            text.clone_into(&mut lower);
-        }
-        lower.make_ascii_lowercase();
-        finder.find(lower.as_bytes()).is_some()
-    })
+        found.set_bit(next_row - 1, start + part.len() <= end);
+    }
+    BooleanArray::new(found.finish(), texts.nulls().cloned())
 }
 
 #[cfg(test)]
@@ -62,22 +75,21 @@ mod tests {
     #[test]
     fn search_agrees_with_arrow() {
         let mut random = fastrand::Rng::with_seed(1);
-        let alphabet: Vec<_> = "kKsSiI.\n\u{212a}\u{17f}İıß".chars().collect();
-        let texts: StringArray = (0..3_000)
-            .map(|row| {
-                Some(String::from_iter(
-                    (0..row % 8).filter_map(|_| random.choice(&alphabet)),
-                ))
-            })
-            .chain([None])
-            .collect();
-        for part in ["", "k", "Ks", "ss", "i", "I.", "s\n"] {
-            let pattern = StringArray::new_scalar(format!("%{part}%"));
-            assert_eq!(
-                search(&texts, part),
-                ilike(&texts, &pattern).unwrap(),
-                "{part}"
-            );
+        for alphabet in ["kKsSiI.\n\u{212a}\u{17f}İıß", "kKsSiI.\nİıß"] {
+            let alphabet = Vec::from_iter(alphabet.chars());
+            let texts = StringArray::from_iter((0..3_000).map(|row| {
+                let letters = (0..row % 8).filter_map(|_| random.choice(&alphabet));
+                (row % 11 > 0).then_some(String::from_iter(letters))
+            }));
+            let texts = texts.slice(5, 2_990);
+            for part in ["", "k", "Ks", "ss", "sss", "i", "I.", "s\n"] {
+                let pattern = StringArray::new_scalar(format!("%{part}%"));
+                assert_eq!(
+                    search(&texts, part),
+                    ilike(&texts, &pattern).unwrap(),
+                    "{part}"
+                );
+            }
         }
         for pattern in ["%", "a%", "%a", "%a_b%", "%a%b%", r"%a\%", "%ä%"] {
             assert_eq!(substring(&pattern.into()), None, "{pattern}");
