@@ -1,7 +1,7 @@
 //! Ingest actors: each decodes one request at a time, in the request's scope, and hands the batches on.
 //!
-//! Unless a job is known to be brief, they compute on threads of their own, so a slow job delays neither Raft nor
-//! health checks. Only an idle actor gets a job. Commits are not waited for here.
+//! They compute on threads of their own, so a slow job delays neither Raft nor health checks. Only an idle actor
+//! gets a job, and none gets one that is known to be brief. Commits are not waited for here.
 
 mod turns;
 
@@ -47,7 +47,6 @@ pub enum IngestError {
 
 pub(crate) struct Job {
     sender: Sender,
-    is_brief: bool,
     work: Box<dyn FnOnce() + Send>,
 }
 
@@ -78,19 +77,12 @@ impl Actor for IngestActor {
     ) -> Result<(), ActorProcessingErr> {
         let mut next = Some(first);
         while let Some(job) = next.take() {
-            // Waking another thread costs more than a brief job.
-            match job.is_brief {
-                true => (job.work)(),
-                false => tokio::task::spawn_blocking(job.work).await?,
-            }
+            tokio::task::spawn_blocking(job.work).await?;
             if let Some(turns) = &mut *self.0.lock() {
                 next = turns.finish(&job.sender);
                 if next.is_none() {
                     turns.add_idle(myself.clone());
                 }
-            }
-            if next.is_some() {
-                tokio::task::yield_now().await;
             }
         }
         Ok(())
@@ -128,7 +120,7 @@ impl Ingest {
         (self.turns.lock().as_ref()).is_some_and(|turns| turns.is_backlogged(sender))
     }
 
-    /// Decodes on an ingest actor, then appends. Both go on if the result is dropped.
+    /// Decodes, then appends. Both go on if the result is dropped.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         sender: Sender,
@@ -139,14 +131,15 @@ impl Ingest {
     ) -> Result<Ingested<T>, IngestError> {
         let (reply, received) = oneshot::channel();
         let shards = self.shards.clone();
-        let work = Box::new(move || {
+        let work = move || {
             let (output, batches) =
                 match watershed_supervision::isolate("decoder", || scope.run(decode)) {
                     Ok(Ok(decoded)) => decoded,
                     Ok(Err(limit)) => return drop(reply.send(Err(IngestError::Exceeded(limit)))),
                     Err(_panic) => return drop(reply.send(Err(IngestError::Panicked))),
                 };
-            tokio::spawn(async move {
+            // Tokio would copy the future several times.
+            tokio::spawn(Box::pin(async move {
                 let (appended, error) = append(&shards, batches, permit).await;
                 drop(scope);
                 drop(reply.send(Ok(Ingested {
@@ -154,18 +147,21 @@ impl Ingest {
                     appended,
                     error,
                 })));
-            });
-        });
-        self.submit(Job {
-            sender,
-            is_brief,
-            work,
-        });
+            }));
+        };
+        // A hand-over costs more than a brief job.
+        if is_brief {
+            work();
+        } else {
+            let work = Box::new(work);
+            self.submit(Job { sender, work });
+        }
         received.await.unwrap_or(Err(IngestError::Stopping))
     }
 
     /// A job that cannot run is dropped, and its reply with it.
     fn submit(&self, job: Job) {
+        metrics::counter!("watershed_ingest_jobs_total").increment(1);
         let sender = job.sender.clone();
         let started = (self.turns.lock().as_mut()).and_then(|turns| turns.arrive(&sender, job));
         if started.is_some_and(|(actor, job)| actor.cast(job).is_err()) {

@@ -355,7 +355,7 @@ impl Node {
     }
 
     /// Decodes a request on an ingest actor, within the limits of `scope`, and appends what comes of it.
-    /// `is_brief` promises that `decode` takes a few milliseconds at most.
+    /// `is_brief` promises that `decode` takes a few milliseconds at most, so that the caller's task can run it.
     ///
     /// # Errors
     /// [`IngestError`] when nothing was appended.

@@ -114,6 +114,8 @@ describe! {
     watershed_hot_bytes: gauge by shard;
     /// Events in the hot tier.
     watershed_hot_events: gauge by shard;
+    /// Requests that were handed to an ingest actor, because they may take long to decode.
+    watershed_ingest_jobs_total: counter;
     /// Input that was accepted with a warning. kind: dropped_attribute, truncated_value,
     /// clamped_timestamp, epoch_timestamp, unknown_field, base64_id, unknown_table, placeholder_id, split_span, near_quota,
     /// unstored_item, sampling_threshold.

@@ -1,5 +1,6 @@
 //! The path of an ingest request from its body to the log.
 
+mod counters;
 mod format;
 mod job;
 
@@ -11,16 +12,17 @@ use bytes::Bytes;
 use uuid::Uuid;
 use watershed_access::{Access, Caller, Rate, Rates, Refusal};
 use watershed_actors::priority::{ORDINARY_BYTES_MAX, PRIORITY};
-use watershed_actors::{Appended, IngestError, Ingested, Permit, Sender, now_us};
+use watershed_actors::{IngestError, Ingested, Permit, Sender, now_us};
 use watershed_memory::request::Scope;
 use watershed_memory::{BRIEF_WAIT, Purpose};
 use watershed_schema::Placeholders;
-use watershed_sources::{Context, Origin, Rejects, Warning, Warnings, Written};
+use watershed_sources::{Context, Origin, Rejects, Warnings, Written};
 use watershed_supervision::boxed;
 
 use crate::enforcement::Policies;
 use crate::reserved::Reserved;
 use crate::{Service, Settings};
+use counters::Counters;
 pub use format::Format;
 use job::{DECODING, Job, Stopped, Writer};
 
@@ -202,13 +204,13 @@ impl Service {
             settings,
             writer,
         });
-        // A request is decoded again after it has waited for source maps, which is seldom.
+        let mut is_brief = job.is_brief();
+        // A request is decoded again if it needs source maps, which is seldom.
         let (appended, error, decoded) = loop {
             let (permit, scope) = self.permit(&sender, &job).await?;
             let (own, in_memory) = (Arc::clone(&job), maps.clone());
-            let decode = move || own.run(in_memory.as_ref());
+            let decode = move || own.run(in_memory.as_ref(), is_brief);
             let node = &self.parts.node;
-            let is_brief = maps.is_none() && job.is_brief();
             let ingested = node
                 .ingest(sender.clone(), scope, is_brief, decode, permit)
                 .await;
@@ -228,6 +230,7 @@ impl Service {
                 (Err(Stopped::Needs(wanted)), Some(maps)) => Box::pin(maps.load(wanted)).await,
                 (Err(Stopped::Needs(_)), None) => {}
             }
+            is_brief = false;
         };
         let events = appended.events + appended.duplicates;
         let dropped: u64 = decoded
@@ -245,37 +248,21 @@ impl Service {
                 format!("no record was taken: {}", decoded.rejects.summary()),
             )),
             None => {
+                let counters = Counters::of(format.label());
                 if appended.events > 0 || appended.duplicates == 0 {
                     self.parts.node.count_received(&decoded.received);
-                    metrics::counter!("watershed_events_dropped_total", "signal" => format.label())
-                        .increment(dropped);
+                    counters.dropped.increment(dropped);
                 }
-                let receipt = Receipt {
+                counters.record(appended, &decoded, since);
+                Ok(Receipt {
                     accepted: events + dropped,
                     duplicates: appended.duplicates,
                     dropped,
                     rejects: decoded.rejects,
                     warnings: decoded.warnings,
                     written: decoded.written,
-                };
-                record_metrics(format.label(), appended, &receipt, since);
-                Ok(receipt)
+                })
             }
         }
     }
-}
-
-fn record_metrics(signal: &'static str, appended: Appended, receipt: &Receipt, since: Instant) {
-    metrics::counter!("watershed_events_accepted_total", "signal" => signal)
-        .increment(appended.events);
-    metrics::counter!("watershed_events_duplicate_total", "signal" => signal)
-        .increment(appended.duplicates);
-    metrics::counter!("watershed_events_rejected_total", "signal" => signal)
-        .increment(receipt.rejects.count);
-    metrics::counter!("watershed_attributes_dropped_total", "signal" => signal)
-        .increment(receipt.warnings.count(Warning::DroppedAttribute));
-    for kind in receipt.warnings.kinds() {
-        metrics::counter!("watershed_ingest_warnings_total", "signal" => signal, "kind" => kind.as_str()).increment(receipt.warnings.count(kind));
-    }
-    metrics::histogram!("watershed_ack_seconds", "signal" => signal).record(since.elapsed());
 }

@@ -26,6 +26,8 @@ pub struct Source {
     /// Whether its senders rely on the server to remove secrets. The built-in redaction is then on by
     /// default, and [stricter](crate::redact::Redaction::strict).
     pub is_redacted: bool,
+    /// Whether a small request can be much work, for example through compressed parts.
+    pub may_expand: bool,
 }
 
 /// A path that requests are posted to.
@@ -140,6 +142,7 @@ pub const ALL: &[Source] = &[
         example: include_str!("../payloads/otel.json"),
         protocol: Protocol::Otlp,
         is_redacted: false,
+        may_expand: false,
     },
     Source {
         name: prometheus::SOURCE,
@@ -155,6 +158,7 @@ pub const ALL: &[Source] = &[
         example: include_str!("../payloads/prometheus.yml"),
         protocol: Protocol::RemoteWrite,
         is_redacted: false,
+        may_expand: true,
     },
     Source {
         name: "segment",
@@ -163,6 +167,7 @@ pub const ALL: &[Source] = &[
         example: include_str!("../payloads/segment.json"),
         protocol: Protocol::Segment,
         is_redacted: false,
+        may_expand: false,
     },
     Source {
         name: "cdc",
@@ -175,6 +180,7 @@ pub const ALL: &[Source] = &[
         example: include_str!("../payloads/cdc.json"),
         protocol: Protocol::Json,
         is_redacted: false,
+        may_expand: false,
     },
     Source {
         name: "workers_tail",
@@ -187,6 +193,7 @@ pub const ALL: &[Source] = &[
         example: include_str!("../payloads/workers_tail.json"),
         protocol: Protocol::Json,
         is_redacted: false,
+        may_expand: false,
     },
     Source {
         name: "do_event",
@@ -199,6 +206,7 @@ pub const ALL: &[Source] = &[
         example: include_str!("../payloads/do_event.json"),
         protocol: Protocol::Json,
         is_redacted: false,
+        may_expand: false,
     },
     Source {
         name: "do_action",
@@ -211,6 +219,7 @@ pub const ALL: &[Source] = &[
         example: include_str!("../payloads/do_action.json"),
         protocol: Protocol::Json,
         is_redacted: false,
+        may_expand: false,
     },
     Source {
         name: "native",
@@ -223,6 +232,7 @@ pub const ALL: &[Source] = &[
         example: include_str!("../payloads/native.json"),
         protocol: Protocol::Json,
         is_redacted: false,
+        may_expand: false,
     },
     Source {
         name: "web_vitals",
@@ -235,6 +245,7 @@ pub const ALL: &[Source] = &[
         example: include_str!("../payloads/web_vitals.json"),
         protocol: Protocol::Browser,
         is_redacted: false,
+        may_expand: false,
     },
     Source {
         name: "replay",
@@ -247,6 +258,7 @@ pub const ALL: &[Source] = &[
         example: include_str!("../payloads/replay.json"),
         protocol: Protocol::Browser,
         is_redacted: false,
+        may_expand: true,
     },
     Source {
         name: "snippet",
@@ -259,6 +271,7 @@ pub const ALL: &[Source] = &[
         example: include_str!("../payloads/snippet.json"),
         protocol: Protocol::Browser,
         is_redacted: false,
+        may_expand: false,
     },
     Source {
         name: sentry::SOURCE,
@@ -274,6 +287,7 @@ pub const ALL: &[Source] = &[
         example: include_str!("../payloads/sentry.txt"),
         protocol: Protocol::Sentry,
         is_redacted: true,
+        may_expand: false,
     },
 ];
 

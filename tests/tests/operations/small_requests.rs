@@ -1,7 +1,11 @@
-//! Requests of one event, to all nodes of a cluster.
+//! Requests of one event.
 
 use futures::future::join_all;
+use watershed_client::{SourceMapFile, UploadSourceMapsRequest};
+use watershed_sources::registry::{self, Protocol, Source};
+use watershed_tests::curl;
 use watershed_tests::otlp::{Exporter, spans};
+use watershed_tests::server::Server;
 
 use crate::operations::fleet::{Fleet, Node};
 use crate::operations::load::{BATCH, assert_stored_once};
@@ -54,4 +58,40 @@ async fn single_events_share_forwards_and_commits_and_fail_alone() {
     assert!(new + repeated == (ROUNDS + 1) * BATCH && repeated >= BATCH);
     assert!((1..ROUNDS * BATCH / 4).contains(&forwards));
     assert!((1..ROUNDS * BATCH / 4).contains(&entries));
+}
+
+#[tokio::test]
+async fn small_request_changes_the_thread_only_if_it_may_take_long() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::start(dir.path(), &[]);
+    let is_handed_over = |path: &str, body: &str| {
+        let before = server.metric("watershed_ingest_jobs_total");
+        let url = format!("{}{}", server.http, path.replace("{project}", "1"));
+        let answer = curl::post(&url, &["Content-Type: application/json"], body.as_bytes());
+        assert_eq!(answer.status, 200, "{path}: {}", answer.body);
+        server.metric("watershed_ingest_jobs_total") > before
+    };
+    let handed_over = || {
+        // The example of remote write is no request.
+        let is_slow = |source: &&Source| {
+            source.protocol != Protocol::RemoteWrite
+                && is_handed_over(source.endpoints[0].path, source.example)
+        };
+        Vec::from_iter(registry::ALL.iter().filter(is_slow).map(|one| one.name))
+    };
+    assert_eq!(handed_over(), ["replay"]);
+    let long = format!(r#"{{"event": "e", "userId": "u"}}{:20000}"#, "");
+    assert!(is_handed_over("/v1/track", &long));
+
+    let file = SourceMapFile {
+        script: "app.js".to_owned(),
+        map: r#"{"version":3,"sources":["cart.js"],"names":[],"mappings":"AAAA"}"#.into(),
+    };
+    let upload = UploadSourceMapsRequest {
+        files: vec![file],
+        ..Default::default()
+    };
+    let client = server.client().await;
+    client.source_maps().upload(upload).await.unwrap();
+    assert_eq!(handed_over(), ["replay", "sentry"]);
 }

@@ -35,16 +35,6 @@ impl Format {
         metrics::counter!("watershed_requests_refused_total", "signal" => self.label(), "reason" => refusal.as_str()).increment(1);
     }
 
-    /// Whether a small request is known to stay small: it has no compressed parts.
-    pub(super) fn is_plain(self) -> bool {
-        match self {
-            Self::OtlpProtobuf(_) | Self::OtlpJson(_) | Self::Native => true,
-            Self::Source(source, _) => {
-                matches!(source.protocol, Protocol::Otlp | Protocol::Segment)
-            }
-        }
-    }
-
     /// The memory for the rows and the log entry of a request of this size.
     pub(super) fn decoded_bytes(self, bytes: usize) -> usize {
         let usual = bytes * DECODED_FACTOR;

@@ -1,4 +1,4 @@
-//! The work of an ingest actor on one request: decoding, redaction, source maps, and the tenant's rules.
+//! The work on one request: decoding, redaction, source maps, and the tenant's rules.
 //!
 //! All of it runs in the request's scope. Source maps and rules are steps with their own CPU time.
 
@@ -9,6 +9,7 @@ use watershed_access::{Rates, Refusal};
 use watershed_actors::now_us;
 use watershed_memory::request::{self, Exceeded};
 use watershed_schema::{EventBatch, TenantId};
+use watershed_sourcemaps::failures;
 use watershed_sources::{Context, Rejects, Warning, Warnings, Written};
 use watershed_usage::{Day, Tally};
 
@@ -43,7 +44,7 @@ pub(super) struct Decoded {
 /// The reason why a request has no batches.
 pub(super) enum Stopped {
     Refused(Refusal),
-    /// It can be decoded again when these source maps are loaded.
+    /// An ingest actor can decode it again when these source maps are loaded.
     Needs(Wanted),
 }
 
@@ -62,18 +63,27 @@ impl Job {
     /// Whether it takes a few milliseconds at most, without source maps.
     pub(super) fn is_brief(&self) -> bool {
         self.body.len() <= BRIEF_BYTES_MAX
-            && self.format.is_plain()
+            && !matches!(self.format, Format::Source(source, _) if source.may_expand)
             && !self.writer.policies.has_rules()
     }
 
-    pub(super) fn run(&self, maps: Option<&Maps>) -> (Result<Decoded, Stopped>, Vec<EventBatch>) {
-        match self.decode(maps) {
+    /// A run that `is_brief` stops at a stack trace that may have a source map.
+    pub(super) fn run(
+        &self,
+        maps: Option<&Maps>,
+        is_brief: bool,
+    ) -> (Result<Decoded, Stopped>, Vec<EventBatch>) {
+        match self.decode(maps, is_brief) {
             Ok((decoded, batches)) => (Ok(decoded), batches),
             Err(stopped) => (Err(stopped), Vec::new()),
         }
     }
 
-    fn decode(&self, maps: Option<&Maps>) -> Result<(Decoded, Vec<EventBatch>), Stopped> {
+    fn decode(
+        &self,
+        maps: Option<&Maps>,
+        is_brief: bool,
+    ) -> Result<(Decoded, Vec<EventBatch>), Stopped> {
         let mut decoded = self
             .format
             .decode(&self.body, &self.context)
@@ -93,6 +103,9 @@ impl Job {
         let mut batches = Vec::from_iter(decoded.batch.into_iter().chain(decoded.overflow));
         if let Some(maps) = maps {
             let mut wanted = Wanted::default();
+            if is_brief && batches.iter().flat_map(failures).next().is_some() {
+                return Err(Stopped::Needs(wanted));
+            }
             // After the limit, the remaining stack traces stay as they are.
             let _limit = request::step(|| {
                 for batch in &mut batches {
