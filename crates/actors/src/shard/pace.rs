@@ -3,12 +3,16 @@
 //! A round waits for as many requests as were open at the end of the last one. That is one for a
 //! lone sender, and all of a fixed number of senders that await their answers. With independent
 //! senders the number grows by those that arrive during a round, until the time limits it.
+//!
+//! After a pause no sender is expected: the rest of a burst would wait in vain for its first request.
 
 use std::time::{Duration, Instant};
 
 /// So many requests, or bytes, are worth a round of their own.
 const FULL_REQUESTS: usize = 64;
 const FULL_BYTES: usize = 128 << 10;
+/// Rounds that end so many waits apart have a pause between them.
+const PAUSE_WAITS: u32 = 3;
 /// A larger batch gains little from being joined with others.
 pub(crate) const SMALL_BYTES_MAX: usize = 32 << 10;
 
@@ -42,10 +46,10 @@ impl Pace {
 
     /// Ends a round before its answers are sent. `open` counts its requests and those that wait.
     pub(crate) fn end(&mut self, now: Instant, open: usize) {
-        self.ended = now;
-        self.expected = match open {
-            ..=1 => 1,
-            _ => open.max(open.midpoint(self.expected)).min(FULL_REQUESTS),
+        let apart = now - std::mem::replace(&mut self.ended, now);
+        self.expected = match open <= 1 || apart / PAUSE_WAITS > self.wait_max {
+            true => 1,
+            false => open.max(open.midpoint(self.expected)).min(FULL_REQUESTS),
         };
     }
 }
@@ -61,7 +65,8 @@ mod tests {
     /// Simulates ten seconds. `arrivals` gets the step and the number of open requests. Returns the
     /// commits, the requests, and the most steps for which a commit was held back.
     fn run(mut arrivals: impl FnMut(u32, usize) -> bool) -> (usize, usize, u32) {
-        let (mut pace, start) = (Pace::new(WAIT), Instant::now());
+        let mut pace = Pace::new(WAIT);
+        let start = pace.ended;
         let (mut waiting, mut committing, mut done_at) = (0, 0, 0);
         let (mut commits, mut requests, mut held, mut held_max) = (0, 0, 0, 0);
         for step in 0..100_000 {
@@ -96,11 +101,18 @@ mod tests {
 
     #[test]
     fn sender_that_is_left_alone_waits_once() {
-        let (mut pace, now) = (Pace::new(WAIT), Instant::now());
+        let mut pace = Pace::new(WAIT);
+        let now = pace.ended;
         pace.end(now, 50);
         assert_eq!(pace.wait(now, 1), Some(WAIT));
         pace.end(now + WAIT, 1);
         assert_eq!(pace.wait(now + WAIT, 1), None);
+    }
+
+    #[test]
+    fn bursts_between_pauses_do_not_wait() {
+        let bursts = run(|step, _| (500..503).contains(&(step % 1_000)));
+        assert_eq!(bursts, (200, 300, 0));
     }
 
     #[test]
