@@ -6,7 +6,7 @@ use std::net::{Shutdown, SocketAddr};
 use ractor_cluster::{BoxRead, BoxWrite, ClusterBidiStream};
 use rustls::pki_types::CertificateDer;
 use socket2::{SockRef, TcpKeepalive};
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, BufReader};
 use tokio::net::{TcpListener, TcpStream, lookup_host};
 use tokio::time::timeout;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
@@ -185,7 +185,8 @@ struct External {
 impl ClusterBidiStream for External {
     fn split(self: Box<Self>) -> (BoxRead, BoxWrite) {
         let (read, write) = tokio::io::split(self.stream);
-        (Box::new(read), Box::new(write))
+        // The library reads a length, a frame, and the next length: three system calls for a message.
+        (Box::new(BufReader::new(read)), Box::new(write))
     }
 
     fn peer_label(&self) -> Option<String> {

@@ -286,7 +286,9 @@ impl Route {
                 None => Err(no_leader()),
             };
             match done {
-                Err(error) if may_try_again(&error) && has_time() => self.news(leader).await,
+                Err(error) if may_try_again(&error) && has_time() => {
+                    Box::pin(self.news(leader)).await;
+                }
                 done => return done,
             }
         }

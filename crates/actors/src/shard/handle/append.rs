@@ -46,6 +46,16 @@ impl ShardHandle {
         if leader == self.route().me {
             return Ok(self.local()?.append(piece.into()).await?[0]);
         }
+        // Boxed, because the future of each append is moved several times.
+        Box::pin(self.forward(leader, piece, left)).await
+    }
+
+    async fn forward(
+        &self,
+        leader: NodeId,
+        piece: Piece,
+        left: Duration,
+    ) -> Result<Appended, AppendError> {
         if piece.batch.body().len() <= SMALL_BYTES_MAX
             && self.route().view().minimum.revision >= FORWARDS_REVISION
         {
