@@ -182,6 +182,13 @@ async fn pages_of_any_origin_may_send_where_browsers_do() {
             .any(allowed),
         "nor there"
     );
+    let sources = watershed_sources::registry::ALL.iter();
+    for endpoint in sources.flat_map(|source| source.endpoints) {
+        let path = endpoint.path.replace("{project}", "1");
+        let refused = curl::post(&format!("{}{path}", server.http), &[ORIGIN], b"{");
+        let is_readable = refused.header("access-control-allow-origin").is_some();
+        assert_eq!(is_readable, allowed(&path), "{path}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -20,8 +20,9 @@ use axum::extract::{ConnectInfo, Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
 use http::header::{
-    ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_ORIGIN, AUTHORIZATION, CONTENT_LENGTH,
-    CONTENT_TYPE, ORIGIN, RETRY_AFTER, SEC_WEBSOCKET_PROTOCOL, VARY, WWW_AUTHENTICATE,
+    ACCESS_CONTROL_ALLOW_CREDENTIALS, ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_EXPOSE_HEADERS,
+    AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, ORIGIN, RETRY_AFTER, SEC_WEBSOCKET_PROTOCOL, VARY,
+    WWW_AUTHENTICATE,
 };
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
@@ -42,6 +43,8 @@ pub(crate) use endpoints::access_rule;
 #[cfg(test)]
 pub(crate) use endpoints::http_endpoints;
 pub use endpoints::is_stream;
+
+type SourcePath = (&'static registry::Source, &'static registry::Endpoint);
 
 struct Guard {
     port: Port,
@@ -94,11 +97,19 @@ impl Guard {
 
     async fn serve(&self, endpoint: &Endpoint, request: Request, next: Next) -> Response {
         let (mut parts, mut body) = request.into_parts();
-        let authenticated = self.authenticate(endpoint, &mut parts, &mut body).await;
+        let source = registry::by_path(endpoint.path);
+        let authenticated = self
+            .authenticate(endpoint, source, &mut parts, &mut body)
+            .await;
         let caller = match authenticated.and_then(|caller| authorize(caller, endpoint, &parts)) {
             Ok(caller) => Arc::new(caller),
             Err(refusal) => return self.deny(refusal, &parts.headers),
         };
+        let page = parts
+            .headers
+            .get(ORIGIN)
+            .filter(|_| takes_pages(source))
+            .cloned();
         let has_subprotocol = credential::in_subprotocol(&parts.headers).is_some();
         let token = (endpoint.path == endpoints::FLIGHT_HANDSHAKE)
             .then(|| credential::as_bearer(&parts.headers));
@@ -112,6 +123,9 @@ impl Guard {
         };
         if let Some(call) = audited {
             call.finish(failure(&response)).await;
+        }
+        if let Some(origin) = page {
+            allow_origin(response.headers_mut(), origin);
         }
         if let Some(token) = token {
             response.headers_mut().insert(AUTHORIZATION, token);
@@ -145,10 +159,10 @@ impl Guard {
     async fn authenticate(
         &self,
         endpoint: &Endpoint,
+        source: Option<SourcePath>,
         parts: &mut Parts,
         body: &mut Body,
     ) -> Result<Caller, Refusal> {
-        let source = registry::by_path(endpoint.path);
         let protocol = source.map(|(source, _)| source.protocol);
         let takes_key_in_body = matches!(protocol, Some(Protocol::Segment | Protocol::Browser));
         let is_sentry = protocol == Some(Protocol::Sentry);
@@ -176,8 +190,7 @@ impl Guard {
         let peer = parts.extensions.get::<ConnectInfo<SocketAddr>>();
         let credential = Credential {
             key: key.as_deref(),
-            origin: (takes_key_in_body || is_sentry || protocol == Some(Protocol::Otlp))
-                .then(|| origin.unwrap_or_default()),
+            origin: takes_pages(source).then(|| origin.unwrap_or_default()),
             client: peer.map(|peer| peer.0.ip().to_canonical()),
             endpoint: endpoint.path,
         };
@@ -199,6 +212,28 @@ impl Guard {
             Port::Grpc => codes::status(refusal).into_http(),
             Port::Http => http_denial(&refusal, request),
         }
+    }
+}
+
+/// Whether pages of any origin may post to a path.
+fn takes_pages(path: Option<SourcePath>) -> bool {
+    path.is_some_and(|(source, _)| {
+        source.protocol.is_open_to_browsers() || source.protocol == Protocol::Otlp
+    })
+}
+
+/// Lets a page read a response, and the headers that tell it when to retry.
+fn allow_origin(headers: &mut HeaderMap, origin: HeaderValue) {
+    headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
+    for (name, value) in [
+        (ACCESS_CONTROL_ALLOW_CREDENTIALS, "true"),
+        (
+            ACCESS_CONTROL_EXPOSE_HEADERS,
+            "retry-after,x-sentry-rate-limits",
+        ),
+        (VARY, "origin"),
+    ] {
+        headers.insert(name, HeaderValue::from_static(value));
     }
 }
 
@@ -269,10 +304,7 @@ fn http_denial(refusal: &Refusal, request: &HeaderMap) -> Response {
     }
     // A page that cannot read the status sees a network error and retries indefinitely.
     if let Some(origin) = request.get(ORIGIN) {
-        headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin.clone());
-        let allowed = HeaderValue::from_static("true");
-        headers.insert(ACCESS_CONTROL_ALLOW_CREDENTIALS, allowed);
-        headers.insert(VARY, ORIGIN.into());
+        allow_origin(headers, origin.clone());
     }
     response
 }

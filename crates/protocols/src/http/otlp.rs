@@ -5,7 +5,6 @@
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::post;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, StatusCode};
 use prost::Message as _;
@@ -14,7 +13,7 @@ use watershed_service::{Format, Receipt, Refusal};
 use watershed_sources::otlp::Signal;
 
 use super::answer::{self, JSON};
-use super::sources::{any_origin, ingest_body};
+use super::sources::{ingest_body, preflight};
 use super::{Authenticated, Context};
 use crate::{codes, otlp};
 
@@ -22,13 +21,13 @@ const PROTOBUF: &str = "application/x-protobuf";
 
 pub(super) fn routes() -> Router<Context> {
     let path = |signal| {
-        post(move |State(context), caller, request| export(context, caller, signal, request))
+        preflight()
+            .post(move |State(context), caller, request| export(context, caller, signal, request))
     };
     Router::new()
         .route("/v1/traces", path(Signal::Traces))
         .route("/v1/metrics", path(Signal::Metrics))
         .route("/v1/logs", path(Signal::Logs))
-        .route_layer(any_origin())
 }
 
 async fn export(

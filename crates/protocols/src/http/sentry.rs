@@ -25,7 +25,7 @@ const REQUEST_BYTES_MAX: usize = 61 << 20;
 const JSON_BYTES_MAX: usize = 1 << 20;
 
 /// <https://develop.sentry.dev/sdk/expected-features/rate-limiting/>
-pub(super) const RATE_LIMITS: HeaderName = HeaderName::from_static("x-sentry-rate-limits");
+const RATE_LIMITS: HeaderName = HeaderName::from_static("x-sentry-rate-limits");
 /// The categories of all that is no error, no message and no attachment of theirs.
 const BULK: &str =
     "transaction;span;log_item;trace_metric;monitor;session;profile;profile_chunk;replay;feedback";

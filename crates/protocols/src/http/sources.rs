@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 
 use axum::extract::{ConnectInfo, Path, Request, State};
 use axum::response::{IntoResponse as _, Response};
-use axum::routing::{get, post};
+use axum::routing::{MethodRouter, get, options};
 use axum::{Json, Router};
-use http::header::{CACHE_CONTROL, RETRY_AFTER};
+use http::header::CACHE_CONTROL;
 use http::{HeaderValue, Method, StatusCode};
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -144,32 +144,31 @@ async fn package() -> Typed<Package> {
 }
 
 fn routes_of(source: &'static Source) -> Router<Context> {
-    let path = |endpoint| {
-        post(move |State(context), caller, request| {
+    let add = |routes: Router<_>, endpoint: &'static Endpoint| {
+        let methods = match source.protocol.is_open_to_browsers() {
+            true => preflight(),
+            false => MethodRouter::new(),
+        };
+        let handler = move |State(context), caller, request| {
             receive(context, caller, source, endpoint, request)
-        })
+        };
+        routes.route(endpoint.path, methods.post(handler))
     };
-    let routes = source
-        .endpoints
-        .iter()
-        .fold(Router::new(), |routes, endpoint| {
-            routes.route(endpoint.path, path(endpoint))
-        });
-    if source.protocol.is_open_to_browsers() {
-        routes.layer(any_origin())
-    } else {
-        routes
-    }
+    source.endpoints.iter().fold(Router::new(), add)
+}
+
+/// Lets any page post to a path. The guard opens the responses to it, for less than this layer costs.
+pub(super) fn preflight() -> MethodRouter<Context> {
+    options(async || ()).layer(any_origin())
 }
 
 /// Mirrors the origin, because `sendBeacon` sends credentials, for which `*` is not valid.
 /// Cookies are never read.
-pub(super) fn any_origin() -> CorsLayer {
+fn any_origin() -> CorsLayer {
     CorsLayer::new()
         .allow_origin(AllowOrigin::mirror_request())
         .allow_headers(AllowHeaders::mirror_request())
         .allow_methods([Method::POST])
-        .expose_headers([RETRY_AFTER, sentry::RATE_LIMITS])
         .max_age(std::time::Duration::from_secs(7200))
         .allow_credentials(true)
 }
