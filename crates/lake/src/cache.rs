@@ -31,8 +31,8 @@ use crate::cache::states::{STATE_CACHE_BYTES_DEFAULT, States};
 use crate::format::bloom::{BLOCK_BYTES, OfColumn, OfFile};
 use crate::manifest_entry::{Entries, Entry};
 
-/// The default size.
-pub const CACHE_BYTES_DEFAULT: usize = 64 << 20;
+/// The default size. Its share of footers holds those of about 100 million events.
+pub const CACHE_BYTES_DEFAULT: usize = 256 << 20;
 
 /// The shares are counted in this many parts of the whole.
 const PARTS: u64 = 32;

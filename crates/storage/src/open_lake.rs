@@ -18,7 +18,7 @@ use crate::settings::Catalog;
 use crate::settings::Settings;
 
 /// The disk space for states, as a multiple of their memory.
-const STATE_DISK_FACTOR: usize = 4;
+const STATE_DISK_FACTOR: usize = 32;
 
 /// Identifies the running program by its file, which is too large to hash at each start. Packages may
 /// set the time of modification, but not that of the last change.

@@ -128,7 +128,7 @@ pub struct LakeConfig {
     /// when the disk gets full; 0 disables it.
     pub data_cache: SizeSetting,
     /// Memory for the partial results of aggregates, which make repeated queries fast; 0 disables it.
-    /// They take up to four times as much disk space, in `lake-cache/states`.
+    /// They take up to 32 times as much disk space, in `lake-cache/states`.
     pub state_cache: SizeSetting,
     /// Interval at which the partial results of new files are computed ahead.
     pub state_interval: DurationSetting,
