@@ -109,7 +109,8 @@ def measure(nodes: list[Node], name: str) -> list[float]:
 
 
 def check_use(node: Node, name: str) -> None:
-    if not REQUESTS[name].startswith("/") and name != "cached_states":
+    # `EXPLAIN ANALYZE` runs without these two.
+    if not REQUESTS[name].startswith("/") and name not in ("cached_states", "keys_first"):
         rows = json.loads(ask(node, "EXPLAIN ANALYZE " + REQUESTS[name].format(run=0)))
         if name not in rows[-1]["plan"].split(", "):
             sys.exit(f"{name}: the statement uses only {rows[-1]}")
