@@ -18,7 +18,7 @@ const RUNS_OF_SUMS: usize = 1_024;
 /// No sample has more rows than this many slices.
 const SLICES_MAX: u64 = 4;
 /// A smaller sample is thinned out from this fraction of a slice, so that it has more traces.
-const READ_FRACTION_MIN: u64 = 32;
+const READ_FRACTION_MIN: u64 = 64;
 /// A condition is common if one of this many events meets it.
 const COMMON: u64 = 4;
 /// Runs that have this many times more or fewer events than expected do not represent them.
@@ -38,6 +38,14 @@ pub(crate) struct Drawn {
     /// All events that meet the condition.
     pub(crate) events: u64,
     pub(crate) is_estimate: bool,
+}
+
+/// The columns that are read of a sample.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Columns {
+    Few,
+    /// It has half of the runs, if those represent its events.
+    All,
 }
 
 /// The number of events that meet a condition, as far as a first sample tells it.
@@ -80,6 +88,7 @@ impl Reader {
         &self,
         condition: &str,
         wanted: u64,
+        columns: Columns,
         may_estimate: bool,
     ) -> Result<Drawn, QueryError> {
         let (size, slice_rows) = (self.size(condition).await?, self.engine.slice_rows());
@@ -91,22 +100,26 @@ impl Reader {
         };
         let read = wanted.max(slice_rows / READ_FRACTION_MIN);
         let share = read as f64 / events as f64;
-        let sample = self.sampled(share, self.runs());
-        let is_sampled = share < 1.0
-            && match size {
-                Size::Known(_) => false,
-                Size::Common(_) => true,
-                // They may all be in one minute.
-                Size::Rare => {
-                    let found = sample.count(condition).await? as f64 / read as f64;
-                    (1.0 / DEVIATION_MAX..DEVIATION_MAX).contains(&found)
-                }
-            };
-        let (reader, share, read) = if is_sampled {
-            (sample, share, read)
-        } else {
-            (self.clone(), 1.0, events)
-        };
+        let mut sample = None;
+        let fewer = (columns == Columns::All).then_some(self.runs() / 2);
+        for runs in fewer.into_iter().chain([self.runs()]) {
+            let reader = self.sampled(share, runs);
+            let represents = share < 1.0
+                && match size {
+                    Size::Known(_) => false,
+                    Size::Common(_) => true,
+                    // They may all be in one minute.
+                    Size::Rare => {
+                        let found = reader.count(condition).await? as f64 / read as f64;
+                        (1.0 / DEVIATION_MAX..DEVIATION_MAX).contains(&found)
+                    }
+                };
+            if represents {
+                sample = Some((reader, share, read));
+                break;
+            }
+        }
+        let (reader, share, read) = sample.unwrap_or_else(|| (self.clone(), 1.0, events));
         let kept = (wanted as f64 / read as f64).min(1.0);
         Ok(Drawn {
             reader,

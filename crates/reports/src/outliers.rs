@@ -10,6 +10,7 @@ use watershed_query::{QueryError, search_condition, search_terms};
 use watershed_schema::{Column, Kind};
 use watershed_supervision::boxed;
 
+use crate::draw::Columns;
 use crate::sample::Sample;
 use crate::selection::Selection;
 use crate::{Reader, whole};
@@ -51,8 +52,12 @@ impl Reader {
         let all = selection.condition(selection.from_us);
         let is_chosen = search_condition(chosen, &Labels::new())?;
         let sides = ["", " IS NOT TRUE"].map(|test| format!("{all} AND ({is_chosen}){test}"));
-        let inside = self.draw(&sides[0], SAMPLE_EVENTS, may_estimate).await?;
-        let outside = self.draw(&sides[1], SAMPLE_EVENTS, may_estimate).await?;
+        let inside = self
+            .draw(&sides[0], SAMPLE_EVENTS, Columns::All, may_estimate)
+            .await?;
+        let outside = self
+            .draw(&sides[1], SAMPLE_EVENTS, Columns::All, may_estimate)
+            .await?;
         let mut outliers = Outliers {
             total: inside.events + outside.events,
             selected: inside.events,

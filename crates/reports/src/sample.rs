@@ -88,15 +88,19 @@ impl Sample {
 
     /// Counts one event with this value.
     pub(crate) fn add(&mut self, field: &str, text: String) {
-        let is_new = !self.fields.contains_key(field);
-        if is_new && self.fields.len() == FIELDS_MAX || self.values == VALUES_MAX {
-            self.is_partial = true;
-            return;
-        }
-        let bytes = ENTRY_BYTES + text.capacity();
-        let count = (self.fields.entry(field.to_owned()).or_default())
-            .entry(text)
-            .or_default();
+        let (is_full, bytes) = (
+            self.fields.len() == FIELDS_MAX,
+            ENTRY_BYTES + text.capacity(),
+        );
+        let counts = match (self.fields.get_mut(field), self.values < VALUES_MAX) {
+            (Some(counts), true) => counts,
+            (None, true) if !is_full => self.fields.entry(field.to_owned()).or_default(),
+            _ => {
+                self.is_partial = true;
+                return;
+            }
+        };
+        let count = counts.entry(text).or_default();
         if *count == 0 {
             (self.values, self.bytes) = (self.values + 1, self.bytes + bytes);
         }
@@ -112,7 +116,8 @@ pub(crate) fn each_value(
 ) -> Result<bool, ArrowError> {
     let mut is_whole = true;
     for (field, values) in batch.schema_ref().fields().iter().zip(batch.columns()) {
-        let Some(column) = Column::from_name(field.name()) else {
+        let has_values = values.null_count() < values.len();
+        let Some(column) = Column::from_name(field.name()).filter(|_| has_values) else {
             continue;
         };
         let texts = ArrayFormatter::try_new(values, &FormatOptions::new())?;
@@ -138,7 +143,7 @@ fn leaves(field: &str, value: Value, take: &mut impl FnMut(&str, String)) -> boo
         Value::Object(members) => {
             let each = members
                 .into_iter()
-                .map(|(name, value)| leaves(&format!("{field}.{name}"), value, take));
+                .map(|(name, value)| leaves(&[field, ".", &name].concat(), value, take));
             return each.filter(|is_whole| !is_whole).count() == 0;
         }
         Value::String(text) => text,
