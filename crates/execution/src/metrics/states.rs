@@ -74,6 +74,8 @@ impl Reader {
         let file = source.with_states()?;
         let (states, key) = (file.pinned.states(), self.state_key(file, key)?);
         let bytes = states.get(&self.events.tenant, key).await?;
+        // The cache of series gets it, so its bytes need not push the states of views out of memory.
+        states.release(&self.events.tenant, key, true).await;
         decode(&bytes).ok()
     }
 
@@ -92,6 +94,7 @@ impl Reader {
             let (states, tenant) = (file.pinned.states(), &self.events.tenant);
             let paths = std::slice::from_ref(&file.file.path);
             states.insert(tenant, key, bytes.into(), paths, false).await;
+            states.release(tenant, key, true).await;
         }
     }
 }
