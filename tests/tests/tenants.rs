@@ -7,7 +7,8 @@
 //! Only this may differ, as in `docs/reference/access.md`:
 //! * timings: `ingested_at`, `batch_id`, `complete_to`, versions of stored objects, and `Duration` in
 //!   `EXPLAIN ANALYZE`
-//! * positions: `_shard`, `_seq`, resume tokens, `coverage.shards`, and where messages end
+//! * positions: `_shard`, `_seq`, resume tokens, `coverage.shards`, where messages end, and which
+//!   events are in a sample
 //! * progress reports, and whether an error comes before the status or breaks the body
 //! * the order of rows without `ORDER BY`, and which error is reported if several rows fail
 
@@ -16,6 +17,7 @@ mod mcp;
 mod prepared;
 mod requests;
 mod responses;
+mod samples;
 mod storage;
 mod world;
 
