@@ -11,6 +11,7 @@ mod paths;
 mod postgres;
 mod problem;
 mod registry;
+mod repoll;
 mod response;
 mod socket;
 
@@ -130,7 +131,7 @@ impl Acceptor {
         while let Some((stream, connection)) =
             Connection::accept(&listener, self.port, &self.shared).await
         {
-            let serving = Arc::clone(&self).serve(stream, connection);
+            let serving = repoll::repolled(Box::pin(Arc::clone(&self).serve(stream, connection)));
             self.tasks
                 .spawn(self.abort.child_token().run_until_cancelled_owned(serving));
         }
