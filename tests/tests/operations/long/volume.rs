@@ -11,7 +11,6 @@ use serde_json::json;
 use watershed_client::{Client, Filter, Start};
 use watershed_test_support::proxy::Proxy;
 use watershed_test_support::servers::{BUCKET, Seaweed};
-use watershed_test_support::walk;
 use watershed_tests::otlp::{Exporter, spans, text};
 use watershed_tests::{answered, number, seed};
 
@@ -130,16 +129,14 @@ async fn faults_with_a_long_log_lose_no_event_and_no_healthy_leader() {
     while log_mib(&nodes[0]) < LOG_MIB + 64 {
         load.send(4, &value).await;
     }
-    for (place, loses_logs) in [(1, false), (2, true)] {
+    for (place, loses_disk) in [(1, false), (2, true)] {
         reach(nodes, "long logs", async || {
             nodes.iter().all(|node| log_mib(node) >= LOG_MIB)
         })
         .await;
         nodes[place].kill();
-        for file in walk(format!("{}/shards", nodes[place].setting("data_dir")).as_ref()) {
-            if loses_logs && file.to_string_lossy().contains("/shard-") {
-                std::fs::remove_file(file).unwrap();
-            }
+        if loses_disk {
+            std::fs::remove_dir_all(nodes[place].setting("data_dir")).unwrap();
         }
         nodes[place].start();
         let node = &nodes[place];
