@@ -42,14 +42,19 @@ export const parse = (query) =>
     };
   });
 
-/** The terms outside brackets, or none if operators join them. @param {string} query */
-export function filters(query) {
+/** The terms outside brackets. @param {string} query */
+export function outerTerms(query) {
   let depth = 0;
-  const outer = parse(query).filter(({ text }) => {
+  return parse(query).filter(({ text }) => {
     const brackets = text.replace(/"(?:[^"\\]|\\.)*"/gs, "").match(/[()]/g) ?? [];
     for (const bracket of brackets) depth += bracket === "(" ? 1 : -1;
     return depth === 0 && brackets.length === 0;
   });
+}
+
+/** The same, or none if operators join them. @param {string} query */
+export function filters(query) {
+  const outer = outerTerms(query);
   return outer.some(({ text }) => ["AND", "OR", "NOT"].includes(text)) ? undefined : outer;
 }
 

@@ -1,0 +1,28 @@
+/** @file Limits requests to the environment in the URL. Without one they stay unchanged, as the server has prepared them. */
+import { term } from "./conditions.js";
+import { outerTerms, searchSql } from "./search.js";
+import { param } from "./url.js";
+
+/** The terms of the search stay apart, because different events of a session may meet them. @param {string} search */
+export function inEnvironment(search = "") {
+  if (!param("environment")) return search;
+  const own = term("resource_ns", param("environment"));
+  const needsBrackets = outerTerms(search).some(({ text, field }) => text === "OR" || field === "resource_ns");
+  return `${own} ${needsBrackets ? `(${search})` : search}`.trim();
+}
+
+/** The same for a condition in SQL. @param {string} condition */
+export const inEnvironmentSql = (condition) =>
+  param("environment") ? `(${condition}) AND ${searchSql(inEnvironment())}` : condition;
+
+/** The parameter of a report that has no search otherwise. @returns {Record<string, string>} */
+export const environmentQuery = () => (param("environment") ? { q: inEnvironment() } : {});
+
+/** SQL and PromQL run as they are written. @param {{ query: Record<string, any> }} panel */
+export const isWritten = ({ query }) => Boolean(query.sql || query.promql);
+
+/** @template {{ query: Record<string, any> }} Panel @param {Panel} panel @returns {Panel} */
+export const panelInEnvironment = (panel) =>
+  param("environment") && !isWritten(panel)
+    ? { ...panel, query: { ...panel.query, search: inEnvironment(panel.query.search) } }
+    : panel;
