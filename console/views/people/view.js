@@ -90,10 +90,10 @@ async function load(query, signal) {
   );
   const list = table(rows, [
     { title: "Person", cell: (row) => personLink(personOf(row.person_id)) },
-    { title: "Id", cell: (row) => h("span", "mono muted", row.person_id) },
-    { title: "Last seen", cell: (row) => h("span", "mono muted", dateTime(parseTime(row.last_seen))) },
+    { title: "Id", wideOnly: true, cell: (row) => h("span", "mono muted", row.person_id) },
+    { title: "Last seen", wideOnly: true, cell: (row) => h("span", "mono muted", dateTime(parseTime(row.last_seen))) },
     { title: "Sessions", numeric: true, cell: (row) => count(row.sessions) },
-    { title: "Views and events", numeric: true, cell: (row) => count(row.product_events) },
+    { title: "Product events", wideOnly: true, numeric: true, cell: (row) => count(row.product_events) },
     { title: "Errors", numeric: true, cell: (row) => h("span", row.errors > 0 ? "bad" : "muted", count(row.errors)) },
   ]);
   return { length: rows.length, list };
