@@ -1,7 +1,7 @@
 //! Access control for HTTP and gRPC: one middleware in front of both routers.
 //!
 //! It looks a request up in the table of [`endpoints`], authenticates it, refuses it before its body
-//! is read if the caller lacks the right, and gives the handler an `Arc<Caller>` in the request's
+//! is kept if the caller lacks the right, and gives the handler an `Arc<Caller>` in the request's
 //! extensions. Handlers never see a key. A route without a table entry is not served in any mode.
 //! One that reads or edits is served in the scope of a request, which limits its time and memory.
 
@@ -13,6 +13,7 @@ mod sentry;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
@@ -26,6 +27,7 @@ use http::header::{
 };
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
+use http_body_util::{BodyExt as _, Limited};
 use prost::Message as _;
 use serde_json::json;
 use tonic::{Code, Status};
@@ -43,6 +45,9 @@ pub(crate) use endpoints::access_rule;
 #[cfg(test)]
 pub(crate) use endpoints::http_endpoints;
 pub use endpoints::is_stream;
+
+const DISCARDED_BYTES_MAX: usize = 1 << 20;
+const DISCARD_DEADLINE: Duration = Duration::from_secs(1);
 
 type SourcePath = (&'static registry::Source, &'static registry::Endpoint);
 
@@ -103,7 +108,12 @@ impl Guard {
             .await;
         let caller = match authenticated.and_then(|caller| authorize(caller, endpoint, &parts)) {
             Ok(caller) => Arc::new(caller),
-            Err(refusal) => return self.deny(refusal, &parts.headers),
+            Err(refusal) => {
+                if (self.port, parts.version) == (Port::Http, http::Version::HTTP_2) {
+                    Box::pin(discard(body)).await;
+                }
+                return self.deny(refusal, &parts.headers);
+            }
         };
         let page = parts
             .headers
@@ -213,6 +223,14 @@ impl Guard {
             Port::Http => http_denial(&refusal, request),
         }
     }
+}
+
+/// Waits briefly for the end of a refused request. An earlier response resets its stream, and some
+/// clients of HTTP/2, such as curl 7.88, then report that instead of the status.
+async fn discard(body: Body) {
+    let mut body = Limited::new(body, DISCARDED_BYTES_MAX);
+    let read = async move { while body.frame().await.is_some_and(|frame| frame.is_ok()) {} };
+    tokio::time::timeout(DISCARD_DEADLINE, read).await.ok();
 }
 
 /// Whether pages of any origin may post to a path.

@@ -139,3 +139,23 @@ async fn every_endpoint_with_every_kind_of_key() {
     let unknown = call(&node, "gRPC", "/watershed.v1.LakeService/Unknown", None).await;
     assert_eq!(unknown, Verdict::NotServed);
 }
+
+#[tokio::test]
+async fn refusal_over_http2_follows_the_end_of_a_small_body() {
+    let node = Node::start(&[WITH_ADMIN]);
+    let arguments = "--silent --show-error --noproxy * --http2-prior-knowledge --output /dev/null \
+        --header x-api-key:wrong --write-out %{http_code},%{size_upload} --data-binary";
+    // It exceeds the first window of a stream, so the node has the headers long before its end.
+    let body = "x".repeat(100_000);
+    for _ in 0..20 {
+        let output = std::process::Command::new("curl")
+            .args(arguments.split_whitespace())
+            .args([&body, &node.url("/v1/native")])
+            .output()
+            .unwrap();
+        assert!(
+            output.status.success() && output.stdout == b"401,100000",
+            "{output:?}"
+        );
+    }
+}
