@@ -180,6 +180,15 @@ impl Caller {
         })
     }
 
+    /// The tenant of a key that has no other.
+    #[must_use]
+    pub fn only_tenant(&self) -> Option<TenantId> {
+        match self.key.as_ref()?.record.tenants.as_slice() {
+            [only] if only != rights::ALL => TenantId::new(only).ok(),
+            _ => None,
+        }
+    }
+
     /// Completes when the caller loses access. For responses and connections that last.
     pub fn ended(&self) -> BoxFuture<'static, Denial> {
         Arc::clone(&self.keyring).ended(self.key.clone()).boxed()

@@ -28,7 +28,7 @@ pub enum Access {
     Ingest,
     /// `query` for the tenant of the request.
     Query,
-    /// `query`; the service limits the caller to the tables of its tenants.
+    /// `query`; the service limits the caller to the names and tables of its tenants.
     Catalog,
     /// `edit` for the tenant of the request.
     Edit,

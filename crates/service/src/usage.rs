@@ -8,7 +8,7 @@ mod quota;
 mod recorder;
 mod sources;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -87,6 +87,20 @@ impl Service {
         Ok(UsageResponse { rows, warnings })
     }
 
+    /// The tenants that the caller may query and that store events of the last 30 days, by name.
+    #[boxed]
+    pub async fn tenants(&self, caller: &Caller) -> Result<Vec<String>, Refusal> {
+        caller.require(Access::Catalog)?;
+        let (today, only) = (Day::of(now_us()), caller.only_tenant());
+        let days = today.before(DAYS_DEFAULT - 1)..=today;
+        let reading = Box::pin(self.read_usage(caller, &days, only.as_ref())).await?;
+        let stored = (reading.tally.iter()).filter(|(_, counts)| counts.stored.events > 0);
+        let mut names = BTreeSet::from_iter(stored.map(|(key, _)| key.tenant));
+        names
+            .retain(|name| TenantId::new(name).is_ok_and(|tenant| caller.may_query(Some(&tenant))));
+        Ok(names.into_iter().map(str::to_owned).collect())
+    }
+
     /// The largest attributes, log patterns and metrics of the caller's tenant in the last 24 hours.
     #[boxed]
     pub async fn largest(&self, caller: &Caller) -> Result<LargestResponse, Refusal> {
@@ -98,7 +112,7 @@ impl Service {
         .await
     }
 
-    /// The caller's right to the tenant, or to all for `None`, has been checked.
+    /// The caller's right to the tenant, or to all for `None`, is not checked here.
     pub(crate) async fn read_usage(
         &self,
         caller: &Caller,

@@ -87,6 +87,7 @@ const TABLE: &[Endpoint] = &[
     post("/v1/facets", Query),
     get("/v1/usage", Query),
     get("/v1/usage/largest", Query),
+    get("/v1/tenants", Catalog),
     get("/v1/policies", Query),
     get("/v1/policy", Query),
     post("/v1/policy", Admin).audited("policy.applied"),

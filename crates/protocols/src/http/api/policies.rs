@@ -1,4 +1,4 @@
-//! `/v1/usage` and `/v1/policies`.
+//! `/v1/usage`, `/v1/tenants` and `/v1/policies`.
 
 use axum::extract::State;
 use schemars::JsonSchema;
@@ -30,6 +30,10 @@ pub(super) fn routes() -> Vec<Route> {
                 "List the largest attributes, log patterns and metrics",
             )
             .about("They are estimated for the last 24 hours (`docs/reference/usage.md`)."),
+        get("/v1/tenants", tenants).named(
+            "listTenants",
+            "List the tenants with data that the key may query",
+        ),
         get("/v1/policies", list)
             .named("listPolicies", "List the defaults and the stored policies"),
         post("/v1/policy/preview", preview)
@@ -46,6 +50,12 @@ pub(super) fn routes() -> Vec<Route> {
         post("/v1/policy/delete", delete).named("deletePolicy", "Delete the tenant's policy"),
     ];
     tagged("Usage and policies", routes)
+}
+
+#[derive(Serialize, JsonSchema)]
+struct TenantList {
+    /// Those that store events of the last 30 days, by name.
+    tenants: Vec<String>,
 }
 
 /// A policy, and the retention and limits that result from it.
@@ -124,6 +134,14 @@ async fn usage(
     InQuery(request): InQuery<UsageRequest>,
 ) -> Result<Json<UsageResponse>, ApiError> {
     Ok(Json(Box::pin(service.usage(&caller, request)).await?))
+}
+
+async fn tenants(
+    State(context): State<Context>,
+    caller: Authenticated,
+) -> Result<Json<TenantList>, ApiError> {
+    let tenants = context.service.tenants(&caller).await?;
+    Ok(Json(TenantList { tenants }))
 }
 
 async fn largest(
