@@ -243,7 +243,10 @@ fn ready_made_dashboards_appear_with_their_data_and_all_their_panels_run() {
             .status
             .success()
     );
-    assert_eq!(names(), json!(["services", "web-vitals", "product"]));
+    assert_eq!(
+        names(),
+        json!(["services", "runtime", "web-vitals", "product", "models"])
+    );
     let earlier = (chrono::Utc::now() - chrono::TimeDelta::minutes(1)).to_rfc3339();
     let gauge = |name| json!({ "event_type": "metric", "event_name": name, "metric_name": name, "metric_value": 1, "timestamp": earlier });
     post(
@@ -252,7 +255,7 @@ fn ready_made_dashboards_appear_with_their_data_and_all_their_panels_run() {
         &json!([gauge("go_goroutines"), gauge("watershed_disk_free_bytes")]),
     );
     let all = names();
-    assert_eq!(all.as_array().unwrap().len(), 5, "{all}");
+    assert_eq!(all.as_array().unwrap().len(), 6, "{all}");
     for name in all.as_array().unwrap().iter().filter_map(Value::as_str) {
         let dashboard = get(&server, &format!("/v1/dashboards/{name}"));
         let variables = json!({ "service": "", "job": "", "page": "", "instance": "" });

@@ -13,14 +13,14 @@ use futures::TryStreamExt as _;
 use watershed_client::{Client, Filter, Start};
 
 use crate::out::{self, Failure};
-use crate::target::{Access, NodeAddress};
+use crate::target::{Access, NodeAddress, Target};
 use session::Session;
 use watershed_bench::spawned;
 
 pub(crate) const EXAMPLES: &str = "Examples:
   watershed demo
   watershed demo --endpoint http://127.0.0.1:4317
-  watershed demo --shop --endpoint http://127.0.0.1:4317";
+  watershed demo --shop --tenant demo --endpoint http://127.0.0.1:4317";
 
 #[derive(Args)]
 pub(crate) struct Flags {
@@ -33,6 +33,9 @@ pub(crate) struct Flags {
     /// Visits to the shop in the last hour.
     #[arg(long, requires = "shop", default_value_t = 300, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     visitors: u64,
+    /// Tenant that gets the events, to keep them apart from real ones. With it, the shop also has an alert rule.
+    #[arg(long, value_name = "NAME")]
+    tenant: Option<String>,
     #[command(flatten)]
     access: Access,
 }
@@ -46,14 +49,20 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     let own = || node.as_ref().map(|node| node.endpoint().to_owned());
     let endpoint = flags.endpoint.or_else(own).unwrap_or_default();
     let access = flags.access;
-    let client = NodeAddress { endpoint, access }
-        .builder()?
-        .connect()
-        .await?;
+    let target = Target {
+        node: NodeAddress { endpoint, access },
+        tenant: flags.tenant,
+    };
+    let client = target.connect().await?;
     if flags.shop {
         let sent = shop::send(&client, flags.visitors).await?;
+        let mut place = String::new();
+        if let Some(tenant) = &target.tenant {
+            shop::add_rule(&client).await;
+            place = format!(" to the tenant {tenant}");
+        }
         return Ok(out::data(&format!(
-            "{sent} events were sent; open the node's web console to explore them.\n"
+            "{sent} events were sent{place}; open the node's web console to explore them.\n"
         ))?);
     }
     let session = Session::now();

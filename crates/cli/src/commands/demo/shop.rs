@@ -1,24 +1,45 @@
 //! Generated traffic of a web shop, with something to find in every view of the console.
 //!
-//! The last hour has traces, logs, database changes and replays; the same hour a week ago has traces to compare with;
+//! The last hour has all kinds of events; the same hour a week ago has traces to compare with;
 //! the other days of two weeks have product events for cohorts. Between 28 and 10 minutes ago a release of the service
 //! `payments` times out, and customers drop out of the checkout.
 
+mod metrics;
 mod recording;
 mod traces;
 mod visit;
+
+use std::ops::Range;
 
 use serde_json::Value;
 use watershed_client::Client;
 use watershed_sample::now_ns;
 
-use crate::out::Failure;
+use crate::out::{self, Failure};
 use visit::{Detail, Visit};
 
 const MINUTE_MS: u64 = 60_000;
 const DAY_MS: u64 = 24 * 60 * MINUTE_MS;
 const DAYS: u64 = 14;
 const REQUEST_EVENTS: usize = 2000;
+const INCIDENT_AGO_MS: Range<u64> = 10 * MINUTE_MS..28 * MINUTE_MS;
+const ENVIRONMENT: &str = "production";
+/// It matches only the shop's spans, and the incident is over, so it sends no notification.
+const RULES: &str = "groups:
+  - name: demo-shop
+    rules:
+      - alert: PaymentsFail
+        measure: error_rate
+        search: service:payments attributes.feature.pooled_client:*
+        above: 5%
+";
+
+/// The events are useful without the rule, so a key that may only ingest gets a note.
+pub(super) async fn add_rule(client: &Client) {
+    if let Err(error) = client.alerts().apply(RULES).await {
+        out::print_note(&format!("the shop's alert rule was not stored: {error}"));
+    }
+}
 
 /// Sends about `visitors` visits per hour of traffic and returns the number of events.
 pub(super) async fn send(client: &Client, visitors: u64) -> Result<u64, Failure> {
@@ -42,7 +63,7 @@ pub(super) async fn send(client: &Client, visitors: u64) -> Result<u64, Failure>
                 people
             };
             let ago_ms = days_ago * DAY_MS + random.u64(MINUTE_MS / 2..59 * MINUTE_MS);
-            let in_incident = (10 * MINUTE_MS..28 * MINUTE_MS).contains(&ago_ms);
+            let in_incident = INCIDENT_AGO_MS.contains(&ago_ms);
             let visit = Visit::new(person, now_ms - ago_ms, detail, random.fork());
             events.extend(visit.play(in_incident));
             if events.len() >= REQUEST_EVENTS {
@@ -51,7 +72,7 @@ pub(super) async fn send(client: &Client, visitors: u64) -> Result<u64, Failure>
         }
         sent += flush(client, &mut events).await?;
     }
-    Ok(sent)
+    Ok(sent + flush(client, &mut metrics::last_hour(now_ms, &mut random)).await?)
 }
 
 async fn flush(client: &Client, events: &mut Vec<Value>) -> Result<u64, Failure> {

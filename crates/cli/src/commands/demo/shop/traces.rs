@@ -10,6 +10,7 @@ pub(super) struct Operation {
 }
 
 pub(super) const CHARGE: &str = "POST /v2/charges";
+pub(super) const NOTIFY: &str = "NotifyCustomer";
 pub(super) const RESERVE: &str = "ReserveStock";
 pub(super) const UPDATE_ORDER: &str = "UPDATE orders";
 
@@ -72,7 +73,7 @@ pub(super) const CHECKOUT: Operation = call(
                 ],
             ),
             query("checkout", UPDATE_ORDER, 30, "postgresql"),
-            call("mailer", "NotifyCustomer", 45, &[]),
+            call("mailer", NOTIFY, 45, &[]),
         ],
     )],
 );

@@ -19,6 +19,16 @@ const LAST_NAMES: [&str; 7] = [
     "Novak",
     "Rao",
 ];
+const PAGE: &str = "/products/ridge-2";
+const POOL_STACK: &str = r#"Traceback (most recent call last):
+  File "/app/payments/api.py", line 41, in charge
+    receipt = provider.create_charge(order)
+  File "/app/payments/provider.py", line 88, in create_charge
+    with pool.acquire(timeout=2) as connection:
+PoolTimeout: payment provider timed out"#;
+const PAGE_ERROR: &str = "Cannot read properties of undefined (reading 'receipt')";
+const PAGE_FRAMES: &str = "    at showReceipt (https://shop.example/checkout.js:57:23)
+    at pay (https://shop.example/checkout.js:31:5)";
 
 /// The kinds of events that a visit has; each includes the ones before it.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
@@ -53,6 +63,7 @@ impl Visit {
         Self {
             shared: json!({
                 "session_id": session,
+                "resource_ns": super::ENVIRONMENT,
                 "actor_id": format!("user-{}", 1000 + person),
                 "actor_name": format!("{} {}", pick(&FIRST_NAMES), pick(&LAST_NAMES)),
                 "geo_country": pick(&["US", "US", "US", "DE", "DE", "GB", "BR", "JP"]),
@@ -83,17 +94,7 @@ impl Visit {
         self.request(&traces::PRODUCT, false);
         if self.detail == Detail::Replay {
             self.recording.start(self.now_us / 1000);
-            self.emit(
-                "page",
-                "Ridge 2 Tent",
-                json!({ "http_path": "/products/ridge-2" }),
-            );
-            let value = self.random.u32(600..2400);
-            self.emit(
-                "vital",
-                "LCP",
-                json!({ "vital_name": "LCP", "vital_value": value, "vital_rating": "good" }),
-            );
+            self.load_page();
         }
         if self.random.u8(..100) >= 72 {
             return;
@@ -108,6 +109,15 @@ impl Visit {
         self.track("Checkout Started");
         let fails = in_incident && self.random.u8(..100) < 85;
         self.request(&traces::CHECKOUT, fails);
+        if fails && self.order.is_multiple_of(2) {
+            let error = json!({
+                "service_name": "web", "http_path": PAGE, "outcome": "error", "trace_id": null,
+                "error_type": "TypeError", "error_message": PAGE_ERROR,
+                "error_stack": format!("TypeError: {PAGE_ERROR}\n{PAGE_FRAMES}"),
+            });
+            self.emit("snippet", "error", error);
+            self.now_us += 4000;
+        }
         self.recording
             .show(self.now_us / 1000, if fails { "failed" } else { "paid" });
         self.track(if fails {
@@ -115,6 +125,34 @@ impl Visit {
         } else {
             "Order Completed"
         });
+    }
+
+    fn load_page(&mut self) {
+        self.emit("page", "Ridge 2 Tent", json!({ "http_path": PAGE }));
+        let slowness = if self.shared["device_type"] == "mobile" {
+            2.0
+        } else {
+            1.0
+        };
+        let paint_ms = f64::from(self.random.u32(600..2400)) * slowness;
+        // With the limits of a good and of a poor value.
+        for (name, value, good, poor) in [
+            ("TTFB", paint_ms / 4.0, 800.0, 1800.0),
+            ("FCP", paint_ms / 2.0, 1800.0, 3000.0),
+            ("LCP", paint_ms, 2500.0, 4000.0),
+            (
+                "INP",
+                f64::from(40 + self.order % 120) * slowness,
+                200.0,
+                500.0,
+            ),
+            ("CLS", f64::from(self.order % 12) / 100.0, 0.1, 0.25),
+        ] {
+            let rating = ["good", "needs-improvement", "poor"]
+                [usize::from(value > good) + usize::from(value > poor)];
+            let vital = json!({ "vital_name": name, "vital_value": value, "vital_rating": rating, "http_path": PAGE });
+            self.emit("vital", name, vital);
+        }
     }
 
     fn click(&mut self, next_state: &str) {
@@ -184,7 +222,7 @@ impl Visit {
                 _ => 2,
             };
         let is_http = operation.name.contains(" /");
-        let columns = json!({
+        let mut columns = json!({
             "timestamp": rfc3339(start_us),
             "duration_ms": (self.now_us - start_us) as f64 / 1e3,
             "parent_id": parent.map(|[id, _]| id),
@@ -198,6 +236,17 @@ impl Visit {
             "error_message": failed.then_some("payment provider timed out"),
             "attributes": { "customer.plan": self.plan, "feature.pooled_client": bad_release },
         });
+        if failed && operation.name == traces::CHARGE {
+            (columns["error_type"], columns["error_stack"]) =
+                ("PoolTimeout".into(), POOL_STACK.into());
+        }
+        if operation.name == traces::NOTIFY {
+            let call = json!({
+                "gen_ai.operation.name": "chat", "gen_ai.request.model": "mail-writer",
+                "gen_ai.usage.input_tokens": 200 + self.order % 90, "gen_ai.usage.output_tokens": 60 + self.order % 40,
+            });
+            columns["attributes"] = merged(&columns["attributes"], call);
+        }
         self.emit("trace", operation.name, merged(&origin, columns));
         failed
     }
@@ -254,6 +303,6 @@ fn merged(base: &Value, overrides: Value) -> Value {
     all
 }
 
-fn rfc3339(at_us: u64) -> String {
+pub(super) fn rfc3339(at_us: u64) -> String {
     humantime::format_rfc3339_micros(UNIX_EPOCH + Duration::from_micros(at_us)).to_string()
 }
