@@ -1,6 +1,7 @@
 /** @file Entry point: shows the view that the URL names, and handles links and global keys. */
 import { errorBox, loadStyle } from "./lib/dom.js";
 import { currentView, link, navigate, param } from "./lib/url.js";
+import { showContext } from "./ui/context.js";
 
 /**
  * A view fills the page once and returns a function that applies the URL. The signal aborts when the view is left.
@@ -28,7 +29,8 @@ async function route() {
   // On a narrow screen, the entries are behind a button that names the current one.
   menu.ariaExpanded = "false";
   menu.lastChild?.replaceWith(tabs.get(name)?.tab.textContent ?? "");
-  const key = JSON.stringify([name, param("id"), param("tab"), param("tenant")]);
+  showContext(tabs.get(name)?.tab);
+  const key = JSON.stringify([name, param("id"), param("tab"), param("tenant"), param("environment")]);
   if (key === shown.key) return shown.update();
   shown.lifetime.abort();
   // At once, so that no part of the old view reacts to the new URL.
@@ -48,7 +50,7 @@ async function route() {
 
 /** @param {string} name @param {AbortSignal} signal */
 async function open(name, signal) {
-  if (!tabs.has(name)) throw new Error(`There is no view "${name}".`);
+  if (!tabs.has(name) && name !== "guide") throw new Error(`There is no view "${name}".`);
   const [view] = await Promise.all([import(`./views/${name}/view.js`), loadStyle(`views/${name}/style.css`)]);
   signal.throwIfAborted();
   document.title = [tabs.get(name)?.tab.textContent, param("tenant"), "Watershed"].filter(Boolean).join(" · ");
@@ -57,7 +59,7 @@ async function open(name, signal) {
 }
 
 addEventListener("click", (event) => {
-  const anchor = /** @type {Element} */ (event.target).closest("a[href]:not([download])");
+  const anchor = /** @type {Element} */ (event.target).closest("a[href]:not([download], [target])");
   if (!anchor || event.ctrlKey || event.metaKey || event.shiftKey) return;
   event.preventDefault();
   if (anchor.id === "skip") page.focus();

@@ -1,4 +1,5 @@
 /** @file Client of the HTTP API. Sends the tenant and the API key, and prompts for a key when the server requires one. */
+import { pathInEnvironment } from "./environment.js";
 import { param } from "./url.js";
 import { DeadlineError, resumable } from "./work.js";
 
@@ -12,13 +13,16 @@ import { DeadlineError, resumable } from "./work.js";
 /** @import { Job } from "./work.js" */
 
 const DEADLINE_EXCEEDED = 4;
+const PERMISSION_DENIED = 7;
 const UNAUTHENTICATED = 16;
 
 export class ApiError extends Error {
   /** @param {string} message @param {number} status 0 when there was no response */
-  constructor(message, status) {
+  constructor(message, status, code = 0) {
     super(message);
     this.status = status;
+    /** Whether the key is valid, but lacks a right. */
+    this.isDenied = code === PERMISSION_DENIED;
   }
 }
 
@@ -57,10 +61,11 @@ async function send(path, options, job) {
   // `Authorization` may carry the password of a proxy, which the browser would forget after a 401.
   if (key) headers.set("x-api-key", key);
   headers.set("x-no-challenge", "1");
-  if (param("tenant")) headers.set("x-scope-orgid", param("tenant"));
+  // The list of tenants must also lead away from one that the key may not read.
+  if (param("tenant") && path !== "tenants") headers.set("x-scope-orgid", param("tenant"));
   if (job) headers.set("prefer", job.isLong ? "progress, long" : "progress");
   const init = { method: body ? "POST" : "GET", body: isRaw ? body : JSON.stringify(body), headers, signal };
-  let response = await fetch(`../v1/${path}`, init).catch(() => {
+  let response = await fetch(`../v1/${pathInEnvironment(path)}`, init).catch(() => {
     throw new ApiError("The server cannot be reached.", 0);
   });
   if (job && response.headers.get("content-type") === "application/x-watershed-progress")
@@ -73,7 +78,7 @@ async function send(path, options, job) {
     const { promptForKey } = await import("../ui/dialogs.js");
     if (key !== apiKey() || (await promptForKey(key ? message : ""))) return send(path, options, job);
   }
-  throw new ApiError(message, response.status);
+  throw new ApiError(message, response.status, code);
 }
 
 /** Reads the lines that a slow response begins with, and returns the rest. @param {Response} slow @param {Job} job */
@@ -120,5 +125,4 @@ export async function fields() {
   return schema;
 }
 
-/** Returns a SQL string literal. @param {string} text */
-export const quote = (text) => `'${text.replaceAll("'", "''")}'`;
+export { quote } from "./conditions.js";

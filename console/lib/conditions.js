@@ -9,3 +9,6 @@ const quoteUnless = (text, plain) =>
 /** Returns the term that matches exactly this value. @param {string} field @param {string} value */
 export const term = (field, value, negated = false) =>
   `${negated ? "-" : ""}${quoteUnless(field, /^[a-z_][\w.]*$/)}:${quoteUnless(value, /^[\w./-]+$/)}`;
+
+/** Returns a SQL string literal. @param {string} text */
+export const quote = (text) => `'${text.replaceAll("'", "''")}'`;

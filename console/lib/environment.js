@@ -7,7 +7,9 @@ import { param } from "./url.js";
 export function inEnvironment(search = "") {
   if (!param("environment")) return search;
   const own = term("resource_ns", param("environment"));
-  const needsBrackets = outerTerms(search).some(({ text, field }) => text === "OR" || field === "resource_ns");
+  const needsBrackets = outerTerms(search).some(
+    ({ text, field }) => text === "OR" || ["env", "resource_ns"].includes(field),
+  );
   return `${own} ${needsBrackets ? `(${search})` : search}`.trim();
 }
 
@@ -15,8 +17,17 @@ export function inEnvironment(search = "") {
 export const inEnvironmentSql = (condition) =>
   param("environment") ? `(${condition}) AND ${searchSql(inEnvironment())}` : condition;
 
-/** The parameter of a report that has no search otherwise. @returns {Record<string, string>} */
-export const environmentQuery = () => (param("environment") ? { q: inEnvironment() } : {});
+/** The same for the path of a report. Any other stays as it is. @param {string} path below `/v1/` */
+export function pathInEnvironment(path) {
+  if (!param("environment")) return path;
+  const [name, text] = path.split("?");
+  const query = new URLSearchParams(text);
+  if (/^(services(\/map)?|search\/traces)$/.test(name)) query.set("environment", param("environment"));
+  else if (/^(errors(\/\w+)?|logs\/patterns|outliers|web-vitals|persons)$/.test(name) && !query.has("who"))
+    query.set("q", inEnvironment(query.get("q") ?? ""));
+  else return path;
+  return `${name}?${query}`;
+}
 
 /** SQL and PromQL run as they are written. @param {{ query: Record<string, any> }} panel */
 export const isWritten = ({ query }) => Boolean(query.sql || query.promql);

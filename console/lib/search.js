@@ -1,6 +1,5 @@
 /** @file Edits the text of a search. The server decides what it means. */
-import { quote } from "./api.js";
-import { term } from "./conditions.js";
+import { quote, term } from "./conditions.js";
 
 /** @typedef {{ text: string, start: number, negated: boolean, field: string, operator: string, value: string, quoted: boolean }} Term */
 

@@ -3,7 +3,7 @@
 /** @typedef {Record<string, string | number | string[] | undefined>} Params an empty value removes the parameter */
 
 /** Parameters that carry over from view to view. */
-const SHARED = ["tenant", "last", "from", "to"];
+const SHARED = ["tenant", "environment", "last", "from", "to"];
 
 /** Counts navigations to the URL that is already shown; they reload the data. */
 export let refreshes = 0;
@@ -28,6 +28,9 @@ export function link(view, values = {}, query = new URLSearchParams()) {
   query.sort();
   return `./${view}${query.size > 0 ? "?" : ""}${query}`;
 }
+
+/** @param {string} page of the manual, such as `use/alerts#add-a-destination` */
+export const guideLink = (page) => page.replace(/^[^#]*/, (id) => link("guide", { id }));
 
 /** Returns the current URL with some parameters changed. @param {Params} values */
 export const linkWith = (values) => link(currentView(), values, new URLSearchParams(location.search));

@@ -1,9 +1,11 @@
 /** @file The columns that a reader has chosen for a list of events, and what such a list keeps of an event. */
+
 import { fields } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { asText, flatten, parsePayload, SUMMARY_COLUMNS } from "../lib/event.js";
 import { param, setParams, watch } from "../lib/url.js";
 import { toggleButton } from "./controls.js";
+import { readable } from "./message.js";
 import { valueLabel } from "./names.js";
 import { swatch } from "./parts.js";
 import { titleOf } from "./title.js";
@@ -49,9 +51,11 @@ export function lineOf(event) {
     if (name === field) return event[name];
     return flatten({ root: parsePayload(event[name] ?? "") }).get(`root${field.slice(name.length)}`);
   }
+  const { text, members } = readable(event.log_message || titleOf(event));
   return {
     ...Object.fromEntries(KEPT.map((name) => [name, shortened(event[name])])),
-    text: shortened(event.log_message || titleOf(event)),
+    text: shortened(text),
+    members: shortened(members),
     chosen: new Map(chosenFields().map((field) => [field, shortened(asText(value(field)))])),
   };
 }

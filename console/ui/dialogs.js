@@ -4,7 +4,7 @@ import { errorBox, h } from "../lib/dom.js";
 import { dateTime } from "../lib/format.js";
 import { finishSignIn, hasProvider, signOut, startSignIn } from "../lib/sign-in.js";
 import { currentRange, rangeParams, zoneOffset } from "../lib/time.js";
-import { linkWith, param, setParams } from "../lib/url.js";
+import { setParams } from "../lib/url.js";
 import { button, muted, select } from "./parts.js";
 
 /** Resolves to whether the form was submitted. @param {string} title @param {string} action @param {import("../lib/dom.js").Child[]} content @returns {Promise<boolean>} */
@@ -87,11 +87,10 @@ export async function showSignIn(page) {
 export async function editSettings() {
   const theme = select({ "": "System", light: "Light", dark: "Dark" }, localStorage.getItem("theme") ?? "", {});
   const zone = select({ "": "Local", utc: "UTC" }, localStorage.getItem("zone") ?? "", {});
-  const tenant = h("input", { value: param("tenant"), placeholder: "default", pattern: "[!-~]*" });
   const key = keyInput(false);
   key.value = apiKey();
   const remember = rememberBox();
-  const controls = { Theme: theme, "Time zone": zone, Tenant: tenant, "API key (clear it to sign out)": key };
+  const controls = { Theme: theme, "Time zone": zone, "API key (clear it to sign out)": key };
   const labels = Object.entries(controls).map(([label, control]) => h("label", {}, label, control));
   if (
     !(await showForm("Settings", "Save", [
@@ -105,7 +104,7 @@ export async function editSettings() {
   localStorage.setItem("theme", theme.value);
   localStorage.setItem("zone", zone.value);
   setApiKey(key.value.trim(), remember.box.checked);
-  location.assign(linkWith({ tenant: tenant.value }));
+  location.reload();
 }
 
 /** @param {string} defaultRange */

@@ -1,5 +1,7 @@
 /** @file The actions of every chart: add it to a dashboard, or make a rule of it. */
+
 import { h, svg } from "../lib/dom.js";
+import { panelInEnvironment } from "../lib/environment.js";
 import { link } from "../lib/url.js";
 
 /** @typedef {{ title?: string, query: Record<string, any>, display?: string, unit?: string, range?: string }} Panel */
@@ -18,9 +20,9 @@ export function keepActions(panel, { asIcons = false, last = "" } = {}) {
     "Add to dashboard",
     "M2 2h7v7H2zm9 0h7v7h-7zm-9 9h7v7H2zm11.5 0h2v2.5H18v2h-2.5V18h-2v-2.5H11v-2h2.5z",
   );
-  add.onclick = async () => (await import("./add-panel.js")).addPanel(panel(), last);
+  add.onclick = async () => (await import("./add-panel.js")).addPanel(panelInEnvironment(panel()), last);
   const alert = action("a", "Alert on this", "M2 15l2.5-3V7a5.5 5.5 0 0 1 11 0v5l2.5 3zm5.5 1h5a2.5 2.5 0 0 1-5 0");
-  const aim = () => alert.setAttribute("href", link("alerts", { panel: JSON.stringify(panel()) }));
+  const aim = () => alert.setAttribute("href", link("alerts", { panel: JSON.stringify(panelInEnvironment(panel())) }));
   alert.onfocus = alert.onpointerenter = alert.onclick = aim;
   aim();
   return h("span", "row keep", add, alert);

@@ -1,18 +1,51 @@
 /** @file The note in place of an empty list. It tells a narrow search from data that has never arrived. */
-import { sql } from "../lib/api.js";
+
+import { json, sql } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { link, param } from "../lib/url.js";
-import { empty } from "./parts.js";
+import { isEmpty } from "../lib/lookup.js";
+import { currentView, link, linkWith, param } from "../lib/url.js";
+import { empty, linkButton } from "./parts.js";
+
+const NAMED_MAX = 10;
 
 /** @param {string} things such as `log lines` @param {string} where SQL for all of them @param {AbortSignal} signal */
 export async function nothing(things, where, signal) {
   const found = await sql(`SELECT 1 FROM events WHERE ${where} LIMIT 1`, signal).catch(() => undefined);
   if (found?.length === 0) {
     const note = empty(`No ${things} yet`, "They appear here once an application sends them.");
-    note.append(h("p", {}, h("a", { href: link("start") }, "Add data")));
+    note.append(
+      h("p", {}, h("a", { href: link("start") }, "Add data")),
+      (await isEmpty(signal).catch(() => false)) ? await otherTenants(signal) : "",
+    );
     return note;
   }
+  if (param("environment") && !param("q")) return notInEnvironment(things);
   return param("q")
     ? empty(`No ${things} match`, "Remove a filter or choose a longer time range.")
     : empty(`No ${things} in this time range`, "Choose a longer one.");
+}
+
+/** @param {string} things */
+export function notInEnvironment(things) {
+  const note = empty(
+    `No ${things} of ${param("environment")} in this time range`,
+    "Events without an environment are left out too.",
+  );
+  note.append(h("a", { href: linkWith({ environment: "" }) }, "Show all environments"));
+  return note;
+}
+
+/** For an empty tenant: links to those with events that the key may read. @param {AbortSignal} signal */
+export async function otherTenants(signal, view = currentView()) {
+  /** @type {{ tenants: string[] }} */
+  const { tenants } = await json("tenants", { signal }).catch(() => ({ tenants: [] }));
+  const names = tenants.filter((name) => name !== "_audit");
+  if (names.length === 0) return "";
+  return h(
+    "p",
+    "row other-tenants",
+    "Tenants with events:",
+    names.slice(0, NAMED_MAX).map((tenant) => linkButton(tenant, link(view, { tenant, environment: "" }))),
+    names.length > NAMED_MAX && `and ${names.length - NAMED_MAX} more`,
+  );
 }

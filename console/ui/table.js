@@ -8,6 +8,7 @@ import { count } from "../lib/format.js";
  * @property {string} title
  * @property {(row: T) => import("../lib/dom.js").Child | import("../lib/dom.js").Child[]} cell
  * @property {boolean} [numeric] aligns to the right, and sorts the largest first
+ * @property {boolean} [wideOnly] hides it on a phone
  * @property {(row: T) => number | string | null | undefined} [sortBy] by default what the cell shows; rows without a value come last
  */
 
@@ -30,12 +31,15 @@ export function table(rows, columns, shown = Infinity) {
   /** @typedef {{ row: T, element?: HTMLElement }} Line */
   /** @type {Line[]} */
   const lines = rows.map((row) => ({ row }));
+  const classes = columns.map(({ numeric, wideOnly }) =>
+    [numeric && "number", wideOnly && "wide-only"].filter(Boolean).join(" "),
+  );
   /** @param {Line} line */
   function elementOf(line) {
     line.element ??= h(
       "tr",
       {},
-      columns.map(({ cell, numeric }) => h("td", numeric ? "number" : "", cell(line.row))),
+      columns.map(({ cell }, index) => h("td", classes[index], cell(line.row))),
     );
     return line.element;
   }
@@ -54,7 +58,7 @@ export function table(rows, columns, shown = Infinity) {
       const text = elementOf(line).children[index].textContent ?? "";
       return (numeric ? quantityOf(text) : undefined) ?? (/^(–|)$/.test(text) ? undefined : text);
     }
-    const header = h("th", numeric ? "number" : "");
+    const header = h("th", classes[index]);
     const sort = () => {
       const isDescending = header.ariaSort ? header.ariaSort === "ascending" : numeric;
       for (const other of headers) other.ariaSort = null;

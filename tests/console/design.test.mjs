@@ -169,7 +169,7 @@ test("the overview leads to older events, and Add data knows that there are some
   await press(page, "Add data");
   assert.deepEqual(await texts("h1"), ["Add data"]);
   await visit(page, server, "", { tenant: "empty" });
-  await page.getByRole("heading", { name: "Send your first event" }).waitFor();
+  await page.getByRole("heading", { name: "This tenant has no events" }).waitFor();
 });
 
 test("at 390 px every entry, the facets, a whole message and the duration of a trace can be reached", async () => {

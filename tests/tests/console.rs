@@ -17,6 +17,11 @@ fn dashboards() {
 }
 
 #[test]
+fn every_view() {
+    run("every-view");
+}
+
+#[test]
 fn figures() {
     run("figures");
 }
@@ -64,6 +69,11 @@ fn sign_in() {
 #[test]
 fn source_maps() {
     run("source-maps");
+}
+
+#[test]
+fn tenants() {
+    run("tenants");
 }
 
 #[test]

@@ -64,7 +64,7 @@ export function box(label, checked) {
 /** @param {string} title @param {...(import("../../lib/dom.js").Child | Node[])} content */
 const fieldset = (title, ...content) => h("fieldset", "whole", h("legend", {}, h("b", {}, title)), ...content);
 
-/** @param {string} title @param {string[]} offered @param {string[]} chosen @param {string} hint @returns {Field} */
+/** @param {string} title @param {string[]} offered @param {string[]} chosen @param {string | Node} hint @returns {Field} */
 export function several(title, offered, chosen, hint) {
   const boxes = [...new Set([...offered, ...chosen])].map((name) => ({ name, ...box(name, chosen.includes(name)) }));
   const read = () => boxes.filter((one) => one.read()).map(({ name }) => name);

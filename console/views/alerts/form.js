@@ -1,7 +1,9 @@
 /** @file The form of a rule: its kinds, the members of each, and the rule that a panel suggests. */
+
 import { h, place } from "../../lib/dom.js";
 import { kindOf, listOf, titleOf, unitOf } from "../dashboards/model.js";
 import { box, choice, code, pairs, several, span, text, threshold } from "./fields.js";
+import { noDestination } from "./parts.js";
 import { sentence } from "./sentence.js";
 
 /** @import { Row } from "../../lib/api.js" */
@@ -132,7 +134,7 @@ function fieldsOf(rule, destinations, inherited, { isNew, unit }) {
       rule.notify ?? [],
       destinations.length > 0
         ? `With none chosen, ${fallback} are used. Alertmanagers get all alerts.`
-        : "The operator has defined none for this tenant. Alertmanagers, if there are any, get all alerts.",
+        : noDestination(),
     ),
   };
 }

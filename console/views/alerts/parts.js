@@ -1,7 +1,9 @@
 /** @file What the pages of alerts share. */
+
 import { h } from "../../lib/dom.js";
 import { asText } from "../../lib/event.js";
 import { DAY } from "../../lib/time.js";
+import { guideLink } from "../../lib/url.js";
 
 /** @type {Map<string, string>} */
 const TONES = new Map(
@@ -38,3 +40,15 @@ export function spanText(ms) {
 /** Any sender can store an event that looks like a transition, so only links to Explore and Errors count. @param {unknown} href */
 export const eventsLink = (href) =>
   typeof href === "string" && /^(explore|errors)\?/.test(href) && h("a", { class: "button small", href }, "Events");
+
+export const noDestination = () =>
+  h(
+    "span",
+    {},
+    "This tenant has no destination, so only Alertmanagers, if there are any, get its alerts. The operator adds one under [alerts.destinations] in the nodes' settings. ",
+    h(
+      "a",
+      { class: "in-text", href: guideLink("use/alerts#add-a-destination"), target: "_blank" },
+      "How to add a destination",
+    ),
+  );

@@ -5,7 +5,7 @@ import { link, param, watch } from "../../lib/url.js";
 import { askUntilDone } from "../../ui/ask.js";
 import { card, empty, heading, linkButton, muted } from "../../ui/parts.js";
 import { definitionOf, deleteGroup, loadGroups } from "./groups.js";
-import { eventsLink, labelBadges, spanText, stateBadge, valueText } from "./parts.js";
+import { eventsLink, labelBadges, noDestination, spanText, stateBadge, valueText } from "./parts.js";
 import { patch } from "./patch.js";
 import { addSilence } from "./silences.js";
 
@@ -23,7 +23,7 @@ const action = (label, onclick) => Object.assign(h("button", { type: "button", c
 export async function rulesPage(signal) {
   const [notice, lists] = [h("div", "notice"), h("div", "stack")];
   const shown = { ...PAGE };
-  let { groups } = await loadGroups(signal);
+  let { groups, destinations } = await loadGroups(signal);
   let requests = 0;
 
   async function refresh() {
@@ -31,7 +31,7 @@ export async function rulesPage(signal) {
     try {
       const loaded = await loadGroups(signal);
       if (own !== requests) return;
-      groups = loaded.groups;
+      ({ groups, destinations } = loaded);
       patch(notice, []);
       draw();
     } catch (error) {
@@ -89,6 +89,7 @@ export async function rulesPage(signal) {
         .filter((group) => byGroup.has(group) || (group.rules.length === 0 && !param("q")))
         .map((group) => groupCard(group, (byGroup.get(group) ?? []).map(ruleRow), refresh)),
       more("rules", rules.length),
+      destinations.length === 0 && h("p", "muted", noDestination()),
     ]);
   }
 

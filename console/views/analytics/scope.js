@@ -1,5 +1,7 @@
 /** @file What all reports share: the events that they cover and who is counted, for the analytics API and for SQL. */
+
 import { json, quote } from "../../lib/api.js";
+import { inEnvironment } from "../../lib/environment.js";
 import { count } from "../../lib/format.js";
 import { searchSql } from "../../lib/search.js";
 import { bounds, zoneName } from "../../lib/time.js";
@@ -26,7 +28,7 @@ export async function readScope(range, names) {
   const id = param("actor", "person");
   if (!Object.hasOwn(ACTORS, id)) throw new Error(`The actor "${id}" is not one of ${Object.keys(ACTORS).join(", ")}.`);
   const actor = { id, ...ACTORS[id] };
-  const filter = searchSql(param("q")) + (param("humans") ? " AND NOT is_crawler" : "");
+  const filter = searchSql(inEnvironment(param("q"))) + (param("humans") ? " AND NOT is_crawler" : "");
   const timezone = zoneName();
   return {
     range,

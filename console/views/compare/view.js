@@ -3,6 +3,7 @@
 import { BANDS_PER_DECADE, bandStart, heatmap } from "../../charts/heatmap.js";
 import { json, sql } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
+import { inEnvironment } from "../../lib/environment.js";
 import { BLUE, count, PALETTE, percent, plural } from "../../lib/format.js";
 import { allOf, searchSql } from "../../lib/search.js";
 import { bounds, countsSql, currentRange, iso, rangeKey, rangeParams, stepOf } from "../../lib/time.js";
@@ -28,7 +29,7 @@ export default function compare(page, signal) {
     content.load([param("q"), rangeKey()], async (loading, show) => {
       const range = currentRange();
       const step = stepOf(range, 100);
-      const condition = `duration_ms IS NOT NULL AND ${searchSql(param("q"))}`;
+      const condition = `duration_ms IS NOT NULL AND ${searchSql(inEnvironment(param("q")))}`;
       /** @param {typeof range} part @param {AbortSignal} reading */
       async function read(part, reading) {
         const statement = `SELECT time, key AS band, events FROM (${countsSql(part, step, BAND_SQL, condition)})`;

@@ -14,7 +14,7 @@ export default function connect(page) {
     list.load([], async (signal) => {
       // The key may imply the tenant. The server has checked its name, so it needs no quotes.
       const { grpc_port, pg_port, tenant } = await json("status", { signal });
-      if (!tenant) throw new Error("The tenant in Settings is not a valid name.");
+      if (!tenant) throw new Error("The chosen tenant is not a valid name.");
       const server = { ...addresses(grpc_port), host: location.hostname, pgPort: pg_port, tenant };
       const keyHint = " Put a key with the scope query in the variable WATERSHED_KEY, or in place of API_KEY.";
       return [

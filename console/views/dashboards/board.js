@@ -2,7 +2,7 @@
 import { errorBox, h, place } from "../../lib/dom.js";
 import { setRange } from "../../lib/time.js";
 import { DeadlineError, resumable } from "../../lib/work.js";
-import { runPanels } from "./run.js";
+import { runInEnvironment } from "./run.js";
 import { Tile } from "./tile.js";
 
 /** @import { Panel } from "./model.js" */
@@ -124,7 +124,7 @@ export class Board {
     const [keys, panels] = [tiles.map(this.#keyOf), tiles.map(({ panel }) => requestOf(panel))];
     let late = "";
     this.#inputs ??= /** @type {Source} */ (this.#source).read();
-    for await (const result of runPanels(panels, this.#inputs, signal)) {
+    for await (const result of runInEnvironment(panels, this.#inputs, signal)) {
       const tile = tiles[result.index];
       if (keys[result.index] === this.#keyOf(tile)) tile.receive(keys[result.index], result);
       if (result.error && /setting query_\w*deadline|reached its deadline/.test(result.error)) late = result.error;

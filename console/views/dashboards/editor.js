@@ -5,7 +5,7 @@ import { askFor, durationOf, input, itemsOf, labelled } from "./form.js";
 import { kindOf, SIZE_MAX, sizeOf, withoutEmpty } from "./model.js";
 import { PanelView } from "./panel.js";
 import { FORMS, searchField } from "./query-form.js";
-import { runPanels } from "./run.js";
+import { runInEnvironment } from "./run.js";
 
 /** @import { Panel } from "./model.js" */
 
@@ -105,7 +105,7 @@ export async function editPanel(given, inputs, signal) {
       lifetime = new AbortController();
       running = { key: JSON.stringify(shown), lifetime };
       preview.ariaBusy = "true";
-      for await (const { data, error } of runPanels([shown], inputs(), lifetime.signal))
+      for await (const { data, error } of runInEnvironment([shown], inputs(), lifetime.signal))
         data ? view.show(shown, data) : view.fail(error);
     } catch (error) {
       if (lifetime !== running.lifetime) return;

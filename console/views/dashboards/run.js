@@ -1,7 +1,10 @@
 /** @file Runs panels. One request has all of them, and the server queues them. */
+
 import { incomplete, request } from "../../lib/api.js";
+import { isWritten, panelInEnvironment } from "../../lib/environment.js";
 import { lines } from "../../lib/stream.js";
 import { bounds, zoneName } from "../../lib/time.js";
+import { param } from "../../lib/url.js";
 
 /** @import { Data, Panel } from "./model.js" */
 /** @typedef {{ range: import("../../lib/time.js").Range, variables?: Record<string, string> }} Inputs */
@@ -22,6 +25,15 @@ export async function* runPanels(panels, { range, variables }, signal) {
     }
   }
   if (left > 0) incomplete();
+}
+
+/** The same in the chosen environment. @type {typeof runPanels} */
+export async function* runInEnvironment(panels, inputs, signal) {
+  for await (const result of runPanels(panels.map(panelInEnvironment), inputs, signal)) {
+    if (param("environment") && isWritten(panels[result.index]))
+      result.data?.warnings.push("The chosen environment does not apply to SQL and PromQL.");
+    yield result;
+  }
 }
 
 /** Fails if the server cannot read the panels or the variables. @param {unknown[]} panels @param {Record<string, string>} [variables] */

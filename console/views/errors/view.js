@@ -50,7 +50,7 @@ async function logged(signal) {
     heading(`${plural(patterns.length, "error")} logged without an exception`),
     table(patterns, [
       { title: "Message", cell: (pattern) => template({ ...pattern, within }) },
-      { title: "Trend", cell: (pattern) => trend(pattern.trend, RED) },
+      { title: "Trend", wideOnly: true, cell: (pattern) => trend(pattern.trend, RED) },
       { title: "Lines", numeric: true, sortBy: (pattern) => pattern.count, cell: (pattern) => count(pattern.count) },
     ]),
   ];
@@ -88,7 +88,7 @@ async function groups(signal, show) {
 const groupTable = (groups) =>
   table(groups, [
     { title: "Error", cell: title },
-    { title: "Trend", cell: (group) => trend(group.trend, RED) },
+    { title: "Trend", wideOnly: true, cell: (group) => trend(group.trend, RED) },
     { title: "Count", numeric: true, sortBy: (group) => group.count, cell: (group) => count(group.count) },
     {
       title: "People",
@@ -96,6 +96,12 @@ const groupTable = (groups) =>
       sortBy: (group) => group.persons,
       cell: (group) => (group.persons ? count(group.persons) : muted("–")),
     },
-    { title: "First seen", numeric: true, sortBy: (group) => group.first_seen, cell: (group) => ago(group.first_seen) },
+    {
+      title: "First seen",
+      wideOnly: true,
+      numeric: true,
+      sortBy: (group) => group.first_seen,
+      cell: (group) => ago(group.first_seen),
+    },
     { title: "Last seen", numeric: true, sortBy: (group) => group.last_seen, cell: (group) => ago(group.last_seen) },
   ]);

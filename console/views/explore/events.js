@@ -1,14 +1,14 @@
 /** @file The events of a search, newest first. Older ones load on scrolling. */
 import { errorBox, h } from "../../lib/dom.js";
-import { exceptionOf, refOf } from "../../lib/event.js";
+import { refOf } from "../../lib/event.js";
 import { duration, timestamp } from "../../lib/format.js";
 import { Newest } from "../../lib/newest.js";
 import { currentRange, parseTime } from "../../lib/time.js";
 import { link, linkWith, param, setParams, watch } from "../../lib/url.js";
-import { colored } from "../../ui/ansi.js";
 import { statusBadge, typeBadge } from "../../ui/badges.js";
 import { chosenFields, chosenValue, lineOf, selectList } from "../../ui/columns.js";
 import { VirtualList } from "../../ui/list.js";
+import { message } from "../../ui/message.js";
 import { nothing } from "../../ui/nothing.js";
 import { heading, linkButton } from "../../ui/parts.js";
 import { conditionSql, currentKind, KINDS } from "./kinds.js";
@@ -66,14 +66,13 @@ export async function eventList(signal, show, onArrival) {
 /** @param {Row} line */
 function row(line) {
   const time = timestamp(parseTime(line.timestamp));
-  const exception = exceptionOf(line);
   return h(
     "div",
     {},
     h("time", "mono muted", time.slice(time.startsWith(timestamp(Date.now()).slice(0, 10)) ? 11 : 5)),
     h("span", "type", typeBadge(line)),
     chosenFields().map((field) => h("span", { class: "chosen clip", title: field }, chosenValue(line, field))),
-    h("span", "text clip grow", colored(line.text), exception && h("span", "bad", ` ${exception}`)),
+    h("span", "text clip grow", message(line)),
     line.actor_id && h("span", "actor muted clip", line.actor_id),
     statusBadge(line),
     line.event_type !== "vital" && line.duration_ms >= 0 && h("span", "value number muted", duration(line.duration_ms)),

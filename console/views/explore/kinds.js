@@ -1,5 +1,7 @@
 /** @file The tabs of Explore. A URL without `show` has all events. */
+
 import { ACTIVITY_SQL } from "../../lib/conditions.js";
+import { inEnvironment } from "../../lib/environment.js";
 import { allOf, searchSql } from "../../lib/search.js";
 import { param } from "../../lib/url.js";
 
@@ -27,7 +29,7 @@ export function currentKind() {
 
 /** The condition of the tab and the search. */
 export const conditionSql = (search = param("q")) =>
-  [currentKind().where, searchSql(search)].filter(Boolean).join(" AND ");
+  [currentKind().where, searchSql(inEnvironment(search))].filter(Boolean).join(" AND ");
 
 /** The histogram of the tab and the search. */
 export function histogramPanel() {

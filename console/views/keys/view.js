@@ -81,10 +81,11 @@ function keyTable(keys, failed) {
     { title: "Key", sortBy: (key) => key.name, cell: name },
     { title: "State", sortBy: stateOf, cell: (key) => h("span", `badge ${TONES[stateOf(key)]}`, stateOf(key)) },
     { title: "Scopes", sortBy: (key) => `${key.scopes}`, cell: (key) => key.scopes.join(", ") },
-    { title: "Tenants", sortBy: (key) => `${key.tenants}`, cell: (key) => key.tenants.join(", ") },
+    { title: "Tenants", wideOnly: true, sortBy: (key) => `${key.tenants}`, cell: (key) => key.tenants.join(", ") },
     ...Object.entries({ Created: "created_at_ms", Expires: "expires_at_ms", "Last used": "last_used_at_ms" }).map(
       ([title, field]) => ({
         title,
+        wideOnly: true,
         sortBy: (/** @type {Row} */ key) => key[field] || undefined,
         cell: (/** @type {Row} */ key) => (key[field] ? dateTime(key[field]).slice(0, -3) : muted("never")),
       }),

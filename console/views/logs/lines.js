@@ -1,6 +1,8 @@
 /** @file The newest log lines of a search, and the lines around one line. */
+
 import { quote, sql } from "../../lib/api.js";
 import { errorBox } from "../../lib/dom.js";
+import { inEnvironment } from "../../lib/environment.js";
 import { count } from "../../lib/format.js";
 import { beyond, Newest } from "../../lib/newest.js";
 import { allOf, searchSql } from "../../lib/search.js";
@@ -40,7 +42,7 @@ export const linesPanel = () => ({
 });
 
 /** The condition of the lines that match the search. */
-export const linesSql = (search = param("q")) => `is_log AND ${searchSql(search)}`;
+export const linesSql = (search = param("q")) => `is_log AND ${searchSql(inEnvironment(search))}`;
 
 /** @param {AbortSignal} signal @param {import("../../ui/region.js").Show} show @param {() => void} onArrival */
 export async function newest(signal, show, onArrival) {

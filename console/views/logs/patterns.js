@@ -1,4 +1,5 @@
 /** @file Log messages by template. */
+
 import { json } from "../../lib/api.js";
 import { BLUE, count, percent, plural, RED } from "../../lib/format.js";
 import { bounds, currentRange } from "../../lib/time.js";
@@ -14,7 +15,11 @@ import { template } from "./template.js";
 
 /** @param {AbortSignal} signal */
 export async function patterns(signal) {
-  const query = new URLSearchParams({ q: param("q"), sample: `${!param("exact")}`, ...bounds(currentRange()) });
+  const query = new URLSearchParams({
+    q: param("q"),
+    sample: `${!param("exact")}`,
+    ...bounds(currentRange()),
+  });
   /** @type {{ patterns: Row[], is_truncated: boolean, share: number }} */
   const { patterns, is_truncated, share } = await json(`logs/patterns?${query}`, { signal });
   if (patterns.length === 0) return nothing("log lines", "is_log", signal);
@@ -31,8 +36,8 @@ export async function patterns(signal) {
     ),
     table(param("new") ? fresh : patterns, [
       { title: "Lines", numeric: true, sortBy: (pattern) => pattern.count, cell: (pattern) => count(pattern.count) },
-      { title: "Trend", cell: (pattern) => trend(pattern.trend, isFailure(pattern) ? RED : BLUE) },
-      { title: "Level", cell: (pattern) => levelLabel(pattern.level) },
+      { title: "Trend", wideOnly: true, cell: (pattern) => trend(pattern.trend, isFailure(pattern) ? RED : BLUE) },
+      { title: "Level", wideOnly: true, cell: (pattern) => levelLabel(pattern.level) },
       { title: "Pattern", cell: template },
       { title: "Services", cell: ({ services }) => services.map((/** @type {string} */ name) => swatch(name)) },
     ]),

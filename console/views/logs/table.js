@@ -1,11 +1,11 @@
 /** @file The table of log lines. */
 import { h, place } from "../../lib/dom.js";
-import { exceptionOf, refOf } from "../../lib/event.js";
+import { refOf } from "../../lib/event.js";
 import { timestamp } from "../../lib/format.js";
 import { parseTime } from "../../lib/time.js";
 import { link, linkWith, param, setParams } from "../../lib/url.js";
-import { colored } from "../../ui/ansi.js";
 import { chosenFields, chosenValue } from "../../ui/columns.js";
+import { message } from "../../ui/message.js";
 import { fieldLabel } from "../../ui/names.js";
 import { levelLabel } from "../../ui/parts.js";
 
@@ -41,7 +41,6 @@ function row(line, chosen) {
   const ref = refOf(line);
   const time = timestamp(parseTime(line.timestamp));
   const today = timestamp(Date.now()).slice(0, 10);
-  const exception = exceptionOf(line);
   /** @param {MouseEvent} click */
   function onclick({ target }) {
     if (!(/** @type {Element} */ (target).closest("a")) && getSelection()?.isCollapsed) setParams({ event: ref });
@@ -52,7 +51,7 @@ function row(line, chosen) {
     h("td", {}, h("button", { type: "button", title: "Show all fields" }, time.slice(time.startsWith(today) ? 11 : 5))),
     h("td", {}, levelLabel(line.log_level)),
     chosen.map((field) => h("td", {}, chosenValue(line, field))),
-    h("td", "text", colored(line.text), exception && h("span", "bad", ` ${exception}`)),
+    h("td", "text", message(line)),
     h(
       "td",
       "context",

@@ -75,7 +75,7 @@ const metricTable = (found) =>
           h("a", { class: "mono", href: link("metrics", { id: name, q: param("q") }), title: original }, name),
       },
       { title: "Kind", cell: ({ kind }) => h("span", "badge", kind) },
-      { title: "Description", cell: ({ help }) => h("span", { class: "muted", title: help }, help) },
+      { title: "Description", wideOnly: true, cell: ({ help }) => h("span", { class: "muted", title: help }, help) },
     ],
     PAGE_ROWS,
   );

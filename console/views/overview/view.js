@@ -5,10 +5,12 @@ import { byOutcome } from "../../charts/time/columns.js";
 import { facets, json, sql } from "../../lib/api.js";
 import { ACTIVITY_SQL } from "../../lib/conditions.js";
 import { h } from "../../lib/dom.js";
+import { inEnvironmentSql } from "../../lib/environment.js";
 import { count, dateTime, percent, RED } from "../../lib/format.js";
 import { bounds, currentRange, DAY, parseTime, rangeKey, rangeParams, setRange, stepOf } from "../../lib/time.js";
-import { link, navigate } from "../../lib/url.js";
+import { link, navigate, param } from "../../lib/url.js";
 import { keepActions } from "../../ui/keep.js";
+import { notInEnvironment } from "../../ui/nothing.js";
 import { empty, heading, levelLabel, muted, stats, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
@@ -21,16 +23,21 @@ import { groupTable } from "../services/groups.js";
 /** @import { Row } from "../../lib/api.js" */
 
 const ROWS_MAX = 5;
-/** By event type: its name, and the view that shows it. @type {[string, string, string][]} */
-const TYPES = [
+/** By event type or condition: its name, and the view that shows it. @type {[string, string, string, string?][]} */
+const FIGURES = [
   ["trace", "Spans", "trace"],
-  ["log", "Log lines", "logs"],
+  ["is_log", "Log lines", "logs"],
+  ["is_product_event", "Product events", "analytics", "counts"],
   ["page", "Page views", "session"],
-  ["track", "Product events", "analytics"],
-  ["vital", "Vitals", "vitals"],
+  ["vital", "Reports of vitals", "vitals"],
   ["cdc", "Row changes", "rows"],
   ["metric", "Metric points", "metrics"],
 ];
+/** The facets of Logs and Analytics by their condition. The server has prepared them. */
+const OF_VIEWS = {
+  is_log: ["log_level", "service_name", "resource_ns", "host_name"],
+  is_product_event: ["event_name"],
+};
 
 /** @type {import("../../main.js").View} */
 export default function overview(page, signal) {
@@ -63,16 +70,25 @@ async function volume(signal) {
   const range = currentRange();
   const step = stepOf(range, 120);
   const request = { fields: ["event_type"], limit: 20, bucket_ms: step, ...bounds(range) };
+  const [activity, ...totals] = await Promise.all([
+    facets({ ...request, filters: [inEnvironmentSql(ACTIVITY_SQL)] }, signal),
+    ...Object.entries(OF_VIEWS).map(([condition, fields]) =>
+      facets({ fields, filters: [inEnvironmentSql(condition)], ...bounds(range) }, signal),
+    ),
+  ]);
   // Metric points arrive in bursts that would dwarf all other events, so they count only if there is nothing else.
-  const activity = await facets({ ...request, filters: [ACTIVITY_SQL] }, signal);
-  const found = activity.total > 0 ? activity : await facets(request, signal);
+  const found =
+    activity.total > 0 ? activity : await facets({ ...request, filters: [inEnvironmentSql("true")] }, signal);
   if (found.total === 0) return nothing(signal);
   const counts = new Map(found.facets[0].values.map(({ value, count }) => [value, count]));
+  for (const [at, condition] of Object.keys(OF_VIEWS).entries()) counts.set(condition, totals[at].total);
+  // Analytics has a longer range by default.
+  const last = param("from") ? "" : param("last", "1h");
   const total = h("a", { href: link("explore", { show: found === activity ? "activity" : "" }) }, count(found.total));
   const chart = new TimeChart({ height: 90, onZoom: setRange }).setData({ ...byOutcome(found.histogram, step), range });
-  const figures = TYPES.filter(([type]) => counts.has(type)).map(([type, label, view]) => [
+  const figures = FIGURES.filter(([type]) => counts.get(type)).map(([type, label, view, tab]) => [
     label,
-    h("a", { href: link(view) }, count(counts.get(type) ?? 0)),
+    h("a", { href: link(view, { tab, last }) }, count(counts.get(type) ?? 0)),
   ]);
   const query = { search: found === activity ? "-event_type:metric -event_type:replay" : "", by: ["outcome"] };
   const actions = keepActions(() => ({ title: "Events", query, display: "bars" }), { asIcons: true });
@@ -93,6 +109,7 @@ async function volume(signal) {
 async function nothing(signal) {
   const [newest] = await sql("SELECT timestamp FROM events ORDER BY timestamp DESC LIMIT 1", signal);
   if (!newest) return void navigate(link("start"), { replace: true });
+  if (param("environment")) return notInEnvironment("events");
   const time = parseTime(newest.timestamp);
   const note = empty("No events in this time range", `The newest event is from ${dateTime(time)}.`);
   note.append(more("Show the day before it", link("overview", rangeParams({ from: time - DAY, to: time + 1 }))));
@@ -124,7 +141,7 @@ async function errors(signal) {
       heading("Errors, new ones first", more(`All ${count(open.length)}`, link("errors"))),
       table(open.toSorted((a, b) => isNews(b) - isNews(a)).slice(0, ROWS_MAX), [
         { title: "Error", cell: title },
-        { title: "Trend", cell: (group) => trend(group.trend, RED) },
+        { title: "Trend", wideOnly: true, cell: (group) => trend(group.trend, RED) },
         { title: "Count", numeric: true, cell: (group) => count(group.count) },
       ]),
     ]

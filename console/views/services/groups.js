@@ -11,8 +11,11 @@ import { table } from "../../ui/table.js";
 
 const SPARK = { width: 120, height: 20 };
 
+/** A row leads to its own environment with `in`, which other views do not inherit. */
+export const serviceEnvironment = () => param("environment", param("in"));
+
 /** The search for the events of a service. @param {string} service @param {Row} place */
-export function serviceSearch(service, { namespace = param("namespace"), environment = param("environment") } = {}) {
+export function serviceSearch(service, { namespace = param("namespace"), environment = param("in") } = {}) {
   return [
     term("service_name", service),
     namespace && term("service_namespace", namespace),
@@ -34,6 +37,7 @@ export function groupTable(groups, lastWeek, service) {
   const column = (title, key, format) => ({
     title,
     numeric: true,
+    wideOnly: !["error_rate", "p95_ms"].includes(key),
     sortBy: (/** @type {Row} */ row) => row[key],
     cell: (/** @type {Row} */ row) => [
       h("span", key === "error_rate" && row[key] >= 0.01 ? "bad" : "", format(row[key])),
@@ -44,7 +48,7 @@ export function groupTable(groups, lastWeek, service) {
     const { name: id, namespace, environment } = row;
     if (service) return h("a", { href: link("trace", { q: search(row), match: "span" }) }, id);
     return [
-      h("a", { href: link("services", { id, namespace, environment }) }, swatch(id)),
+      h("a", { href: link("services", { id, namespace, in: environment }) }, swatch(id)),
       hasPlaces && h("span", "place muted", placeOf(row)),
     ];
   };
@@ -69,12 +73,12 @@ export function groupTable(groups, lastWeek, service) {
   };
   return table(groups, [
     { title: service ? "Operation" : "Service", cell: name, sortBy: (row) => row.name },
-    { title: "Trend", cell: (row) => spark(row.trend) },
+    { title: "Trend", wideOnly: true, cell: (row) => spark(row.trend) },
     { title: "Requests", numeric: true, sortBy: (row) => row.requests, cell: (row) => compact(row.requests) },
     column("Requests / min", "per_minute", compact),
     column("Errors", "error_rate", percent),
     ...[50, 95, 99].map((p) => column(`p${p}`, `p${p}_ms`, duration)),
-    { title: "Open", cell: links },
+    { title: "Open", wideOnly: true, cell: links },
   ]);
 }
 

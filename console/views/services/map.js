@@ -3,7 +3,7 @@ import { flow } from "../../charts/flow.js";
 import { json } from "../../lib/api.js";
 import { term } from "../../lib/conditions.js";
 import { colorOf, duration, GREY, percent, plural } from "../../lib/format.js";
-import { link, param } from "../../lib/url.js";
+import { link } from "../../lib/url.js";
 import { heading, muted } from "../../ui/parts.js";
 
 /** @import { Row } from "../../lib/api.js" */
@@ -64,7 +64,7 @@ function serviceNode(name, rows) {
     id: `service:${name}`,
     name,
     color: colorOf(name),
-    href: link("services", { id: name, environment: param("environment") }),
+    href: link("services", { id: name }),
     failing: errorRate >= FAILING_RATE,
     detail: errorRate > 0 ? `${percent(errorRate)} errors` : detail,
   };

@@ -7,13 +7,13 @@ import { h } from "../../lib/dom.js";
 import { BLUE, compact, duration, GREY, RED } from "../../lib/format.js";
 import { bounds, currentRange, DAY, parseTime, rangeKey, setRange } from "../../lib/time.js";
 import { ratio } from "../../lib/units.js";
-import { link, param, setParams } from "../../lib/url.js";
+import { link, param } from "../../lib/url.js";
 import { keepActions } from "../../ui/keep.js";
 import { nothing } from "../../ui/nothing.js";
-import { card, heading, linkButton, muted, select, toolbar } from "../../ui/parts.js";
+import { card, heading, linkButton, muted, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
-import { groupTable, serviceSearch } from "./groups.js";
+import { groupTable, serviceEnvironment, serviceSearch } from "./groups.js";
 import { serviceMap } from "./map.js";
 
 /** @import { Row } from "../../lib/api.js" */
@@ -22,12 +22,9 @@ import { serviceMap } from "./map.js";
 
 const WEEK = 7 * DAY;
 
-/** The environments seen so far, by tenant. A filtered report names only its own. @type {Map<string, Set<string>>} */
-const environments = new Map();
-
 /** @param {Range} range */
 function queryOf({ from, to }, shift = 0) {
-  const filters = { service: param("id"), namespace: param("namespace"), environment: param("environment") };
+  const filters = { service: param("id"), namespace: param("namespace"), environment: serviceEnvironment() };
   return new URLSearchParams({ ...filters, ...bounds({ from: from - shift, to: to - shift }) });
 }
 
@@ -37,23 +34,17 @@ export default function services(page, signal) {
   const content = region("services");
   const links = h("span", "row");
   const cursor = new Set();
-  const picker = h("select", {
-    "aria-label": "Environment",
-    hidden: true,
-    onchange: () => setParams({ environment: picker.value }),
-  });
-  page.append(toolbar(service || "Services", links, h("span", "grow"), picker, rangePicker(signal)), content);
+  page.append(toolbar(service || "Services", links, h("span", "grow"), rangePicker(signal)), content);
   return () =>
-    content.load([rangeKey(), param("environment"), param("namespace")], async (loading) => {
+    content.load([rangeKey(), param("in"), param("namespace")], async (loading) => {
       if (service) links.replaceChildren(...serviceLinks(service));
       const range = currentRange();
       /** @type {Report[]} */
       const [now, before] = await Promise.all(
         [0, WEEK].map((shift) => json(`services?${queryOf(range, shift)}`, { signal: loading })),
       );
-      offerEnvironments(picker, now.groups);
       const processes = region("runtime");
-      const scope = { service, namespace: param("namespace"), environment: param("environment"), range, cursor };
+      const scope = { service, namespace: param("namespace"), environment: serviceEnvironment(), range, cursor };
       processes.load([], async (signal) => service && (await import("./runtime.js")).runtime(scope, signal));
       if (now.groups.length === 0) return [card(await nothing("requests", "is_request", loading)), processes];
       const map = region("card");
@@ -76,26 +67,16 @@ export default function services(page, signal) {
 function serviceLinks(service) {
   const q = serviceSearch(service);
   return [
-    linkButton("All services", link("services", { environment: param("environment") })),
+    ...(param("in") ? [muted(`in ${param("in")}`)] : []),
+    linkButton("All services", link("services")),
     linkButton("Its errors", link("errors", { q })),
     linkButton("Its logs", link("logs", { q })),
   ];
 }
 
-/** @param {HTMLSelectElement} picker @param {Row[]} groups */
-function offerEnvironments(picker, groups) {
-  const known = environments.get(param("tenant")) ?? new Set();
-  environments.set(param("tenant"), known);
-  for (const name of [param("environment"), ...groups.map((row) => row.environment)]) if (name) known.add(name);
-  const labels = Object.fromEntries([["", "All environments"], ...[...known].sort().map((name) => [name, name])]);
-  picker.replaceChildren(...select(labels, "", {}).children);
-  picker.value = param("environment");
-  picker.hidden = known.size === 0;
-}
-
 /** For the service, namespace and environment in the URL. @param {string} label @param {string} measure */
 function requestPanel(label, measure) {
-  const scope = { service_name: param("id"), service_namespace: param("namespace"), resource_ns: param("environment") };
+  const scope = { service_name: param("id"), service_namespace: param("namespace"), resource_ns: param("in") };
   const search = Object.entries(scope)
     .flatMap(([field, value]) => (value ? term(field, value) : []))
     .join(" ");

@@ -1,5 +1,7 @@
 /** @file The most recently active sessions that match a search. Each term may be met by another event. */
+
 import { json } from "../../lib/api.js";
+import { inEnvironment } from "../../lib/environment.js";
 import { plural } from "../../lib/format.js";
 import { namePersons } from "../../lib/persons.js";
 import { bounds, currentRange, rangeKey } from "../../lib/time.js";
@@ -26,7 +28,7 @@ export default function recentSessions(page, signal) {
     content.load([param("q"), rangeKey()], async (loading) => {
       /** @type {import("../../lib/api.js").Row[]} */
       const sessions = await json("search/sessions", {
-        body: { q: param("q"), ...bounds(currentRange()) },
+        body: { q: inEnvironment(param("q")), ...bounds(currentRange()) },
         signal: loading,
       });
       if (sessions.length === 0) return nothing("sessions", "session_id IS NOT NULL", loading);

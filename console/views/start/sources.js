@@ -33,7 +33,11 @@ export function sources({ http, grpc, tenant, needsKey }) {
     `<script src="${http}/snippet.js" data-endpoint="${http}"${needsKey ? ' data-key="PUBLIC_KEY"' : ""}${more}></script>`;
   return [
     { name: "Any event", hint: "Columns by name", line: post("native", { event_type: "log", event_name: "hello" }) },
-    { name: "Demo shop", hint: "Sample data for every view", line: `watershed demo --shop --endpoint ${grpc}` },
+    {
+      name: "Demo shop",
+      hint: "Sample data for every view. Then choose the tenant demo above.",
+      line: `watershed demo --shop --tenant demo --endpoint ${grpc}`,
+    },
     {
       name: "OpenTelemetry",
       hint: "Traces, logs and metrics",

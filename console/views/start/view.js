@@ -1,4 +1,5 @@
 /** @file Getting started: how to send events to this server, and the first one as it arrives. */
+
 import { json } from "../../lib/api.js";
 import { errorBox, h } from "../../lib/dom.js";
 import { refOf } from "../../lib/event.js";
@@ -7,6 +8,7 @@ import { follow } from "../../lib/stream.js";
 import { parseTime, rangeParams } from "../../lib/time.js";
 import { link, param } from "../../lib/url.js";
 import { typeBadge } from "../../ui/badges.js";
+import { otherTenants } from "../../ui/nothing.js";
 import { muted } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
 import { titleOf } from "../../ui/title.js";
@@ -20,11 +22,12 @@ const HALF_HOUR_MS = 1_800_000;
 export default function start(page, signal) {
   const list = region("card");
   const title = h("h1", {}, "Add data");
+  const header = h("div", "stack", title);
   page.append(
     h(
       "div",
       "start stack",
-      title,
+      header,
       muted("Traces, logs, clicks, replays and database changes all become rows of one table. Copy a line to begin."),
       arrival(signal),
       list,
@@ -33,7 +36,11 @@ export default function start(page, signal) {
   return () =>
     list.load([], async (loading) => {
       // A key may lack the scope for queries or for the status.
-      if (await isEmpty(loading).catch(() => false)) title.textContent = "Send your first event";
+      if (await isEmpty(loading).catch(() => false)) {
+        const others = await otherTenants(loading, "overview");
+        title.textContent = others ? "This tenant has no events" : "Send your first event";
+        header.replaceChildren(title, others);
+      }
       const { grpc_port = DEFAULT_GRPC_PORT } = await json("status", { signal: loading }).catch(() => ({}));
       return sources({ ...addresses(grpc_port), tenant: param("tenant") }).map(lineToCopy);
     });

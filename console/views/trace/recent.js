@@ -79,8 +79,12 @@ function traceTable(traces) {
       title: "Errors",
       cell: (trace) => trace.failed_spans > 0 && h("span", "badge bad", `${count(trace.failed_spans)} failed`),
     },
-    { title: "Spans", numeric: true, cell: (trace) => count(trace.spans) },
-    { title: "Service", cell: (trace) => swatch(trace.service ?? "unknown") },
-    { title: "Started", cell: (trace) => h("span", "mono muted", timestamp(parseTime(trace.started_at))) },
+    { title: "Spans", wideOnly: true, numeric: true, cell: (trace) => count(trace.spans) },
+    { title: "Service", wideOnly: true, cell: (trace) => swatch(trace.service ?? "unknown") },
+    {
+      title: "Started",
+      wideOnly: true,
+      cell: (trace) => h("span", "mono muted", timestamp(parseTime(trace.started_at))),
+    },
   ]);
 }

@@ -1,4 +1,5 @@
 /** @file Usage: the events and bytes of tenants, types, services and days, and the policy that limits them. */
+
 import { TimeChart } from "../../charts/time/chart.js";
 import { columnsOf } from "../../charts/time/columns.js";
 import { ApiError, json } from "../../lib/api.js";
@@ -7,6 +8,7 @@ import { BLUE, bytes, compact, GREY } from "../../lib/format.js";
 import { DAY, iso } from "../../lib/time.js";
 import { link, navigate, param } from "../../lib/url.js";
 import { tabs } from "../../ui/controls.js";
+import { valueLabel } from "../../ui/names.js";
 import { button, card, empty, heading, muted, stats, toolbar } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
@@ -14,7 +16,7 @@ import { largest } from "./largest.js";
 
 /** @import { Row } from "../../lib/api.js" */
 
-const PERIODS = { "": "30 days", 7: "7 days", 365: "A year" };
+const PERIODS = { 7: "7 days", 30: "30 days", 365: "A year" };
 /** @type {[string, string, (value: number) => string][]} */
 const FIGURES = [
   ["Received", "received_events", compact],
@@ -32,7 +34,7 @@ export default function usage(page, signal) {
     button(title, () => navigate(link("usage", { tab })), { "aria-pressed": tab === param("tab") }),
   );
   const isPolicy = param("tab") === "policy";
-  const periods = !isPolicy && tabs("days", PERIODS, signal);
+  const periods = !isPolicy && tabs("days", PERIODS, signal, {}, "30");
   page.append(toolbar("Usage", h("div", "tabs", views), h("span", "grow"), periods), content);
   return () =>
     content.load(
@@ -58,12 +60,12 @@ async function figures(signal) {
   const sum = (/** @type {string} */ key) => days.rows.reduce((total, row) => total + row[key], 0);
   const totals = stats(Object.fromEntries(shown.map(([title, key, format]) => [title, format(sum(key))])));
   const names = [
-    { title: "Type", cell: (/** @type {Row} */ row) => row.event_type },
+    { title: "Type", cell: (/** @type {Row} */ row) => valueLabel("event_type", row.event_type) },
     { title: "Service", cell: (/** @type {Row} */ row) => row.service || muted("none") },
   ];
   return [
     ...days.warnings.map((warning) => h("p", "alert warn", warning)),
-    card(h("div", "pad", totals), chart(days.rows, range)),
+    card(totals, chart(days.rows, range)),
     all,
     card(heading("By type and service"), figureTable(sources.rows, names, shown)),
     sizes,
@@ -85,6 +87,7 @@ function figureTable(rows, names, shown) {
   const columns = shown.map(([title, key, format]) => ({
     title,
     numeric: true,
+    wideOnly: !["received_bytes", "stored_events"].includes(key),
     sortBy: (/** @type {Row} */ row) => row[key],
     cell: (/** @type {Row} */ row) => format(row[key]),
   }));

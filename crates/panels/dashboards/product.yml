@@ -1,5 +1,5 @@
 title: Product
-description: People, page views and tracked events.
+description: People and their product events, which are page views and tracked events.
 range: 14d
 panels:
   - title: People
@@ -12,8 +12,8 @@ panels:
     display: number
     width: 4
     height: 1
-  - title: Tracked events
-    query: {search: "event_type:track is_product_event:true"}
+  - title: Product events
+    query: {search: "is_product_event:true"}
     display: number
     width: 4
     height: 1

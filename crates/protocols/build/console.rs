@@ -1,29 +1,41 @@
-//! Embeds the web console.
+//! Embeds the web console, and the pages of the manual that it shows.
 
 use std::path::Path;
 
-const CONSOLE: &str = "../../console";
+const ROOT: &str = "../..";
+/// `console/views/guide/view.js` links only to pages of these folders.
+const FOLDERS: [&str; 6] = [
+    "console",
+    "docs/start",
+    "docs/send",
+    "docs/use",
+    "docs/operate",
+    "docs/reference",
+];
 
 pub(crate) fn generate(folder: &Path) -> std::io::Result<()> {
-    let entries = console_entries("")?;
-    std::fs::write(folder.join("console.rs"), format!("&[{entries}]"))?;
-    println!("cargo:rerun-if-changed={CONSOLE}");
-    Ok(())
+    let mut all = String::new();
+    for embedded in FOLDERS {
+        all += &entries(embedded)?;
+        println!("cargo:rerun-if-changed={ROOT}/{embedded}");
+    }
+    std::fs::write(folder.join("console.rs"), format!("&[{all}]"))
 }
 
-/// Returns `(name, include_bytes!(…)),` for each file of the console below `prefix`.
-fn console_entries(prefix: &str) -> std::io::Result<String> {
-    let mut entries = Vec::new();
-    for entry in std::fs::read_dir(Path::new(CONSOLE).join(prefix))? {
+/// Returns `(name, include_bytes!(…)),` for each file below a folder. The name is its path below `/console/`.
+fn entries(folder: &str) -> std::io::Result<String> {
+    let mut all = Vec::new();
+    for entry in std::fs::read_dir(Path::new(ROOT).join(folder))? {
         let entry = entry?;
-        let name = format!("{prefix}{}", entry.file_name().display());
-        entries.push(if entry.file_type()?.is_dir() {
-            console_entries(&format!("{name}/"))?
+        let file = format!("{folder}/{}", entry.file_name().display());
+        all.push(if entry.file_type()?.is_dir() {
+            entries(&file)?
         } else {
-            let path = format!("/{CONSOLE}/{name}");
+            let name = file.strip_prefix("console/").unwrap_or(&file);
+            let path = format!("/{ROOT}/{file}");
             format!("({name:?}, include_bytes!(concat!(env!(\"CARGO_MANIFEST_DIR\"), {path:?}))),")
         });
     }
-    entries.sort_unstable();
-    Ok(entries.concat())
+    all.sort_unstable();
+    Ok(all.concat())
 }

@@ -1,7 +1,7 @@
 //! Serves the web console: the files of `console/`, embedded by the build script or read from `console_dir`.
 //!
 //! A path without a file extension is a view and gets `index.html`. All links are relative, so a reverse proxy may add
-//! a path prefix.
+//! a path prefix. The pages of the manual below `docs/` are always the embedded ones.
 
 mod preload;
 
@@ -83,7 +83,7 @@ fn gzip(content: &[u8]) -> std::io::Result<Vec<u8>> {
 }
 
 async fn read(folder: &Path, name: &str) -> Option<Bytes> {
-    if folder.as_os_str().is_empty() {
+    if folder.as_os_str().is_empty() || name.starts_with("docs/") {
         let (_, content) = EMBEDDED.iter().find(|(known, _)| *known == name)?;
         return Some(Bytes::from_static(content));
     }
@@ -105,6 +105,7 @@ fn content_type(name: &str) -> Option<&'static str> {
         "html" => "text/html; charset=utf-8",
         "js" => "text/javascript; charset=utf-8",
         "css" => "text/css; charset=utf-8",
+        "md" => "text/plain; charset=utf-8",
         "svg" => "image/svg+xml",
         _ => return None,
     })
