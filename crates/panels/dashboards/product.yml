@@ -1,5 +1,5 @@
 title: Product
-description: People and their product events, which are page views and tracked events.
+description: People, page views and tracked events.
 range: 14d
 panels:
   - title: People
