@@ -8,6 +8,7 @@
 )]
 
 mod bucket;
+mod build_id;
 mod cluster_catalog;
 mod data_folder;
 mod doctor;

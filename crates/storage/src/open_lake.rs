@@ -1,9 +1,6 @@
 //! Opens the configured lake: a catalog file, the cluster's catalog or a catalog server, over a folder or a bucket.
 
-use std::hash::{BuildHasher as _, DefaultHasher, Hash as _, Hasher as _, RandomState};
-use std::os::unix::fs::MetadataExt as _;
 use std::sync::Arc;
-use std::{env, fs};
 
 use watershed_actors::DiskSpace;
 use watershed_lake::storage::{DiskCache, Files};
@@ -19,19 +16,6 @@ use crate::settings::Settings;
 
 /// The disk space for states, as a multiple of their memory.
 const STATE_DISK_FACTOR: usize = 32;
-
-/// Identifies the running program by its file, which is too large to hash at each start. Packages may
-/// set the time of modification, but not that of the last change.
-fn build() -> u64 {
-    // The first is the running file even after an upgrade has replaced it.
-    let file = fs::metadata("/proc/self/exe").or_else(|_| fs::metadata(env::current_exe()?));
-    let Ok(file) = file else {
-        return RandomState::new().hash_one(0);
-    };
-    let (mut hasher, version) = (DefaultHasher::new(), env!("CARGO_PKG_VERSION"));
-    (version, file.len(), file.ctime(), file.ctime_nsec()).hash(&mut hasher);
-    hasher.finish()
-}
 
 /// Opens the lake for a node, and starts to create or upgrade its tables.
 #[boxed]
@@ -70,7 +54,10 @@ pub async fn connect_lake(config: &Settings, folder: &DataFolder) -> anyhow::Res
     let mut files = Files::new(config.lake.buckets.clone())
         .with_cache(config.lake.cache_bytes)
         .with_state_cache(config.lake.state_cache_bytes)
-        .with_state_folder(disk(cache.join("states"), state_bytes), build())
+        .with_state_folder(
+            disk(cache.join("states"), state_bytes),
+            crate::build_id::of_program(),
+        )
         .with_data_cache(disk(cache.join("data"), config.lake.data_cache_bytes))
         .with_filter_cache(disk(cache, config.lake.disk_cache_bytes))
         .with_slice_rows(config.lake.slice_rows)
