@@ -160,8 +160,21 @@ impl FileReader {
             return Err(ParquetError::EOF(reason).into());
         }
         if bucket.is_none() {
-            let read = store.get_ranges(key, ranges).await;
-            return Ok(read.map_err(|error| failed(key.as_ref(), error))?);
+            // Each range costs two system calls, and pages and buckets often follow each other.
+            let runs = || ranges.chunk_by(|one, next| one.end == next.start);
+            let joined = Vec::from_iter(runs().map(|run| run[0].start..run[run.len() - 1].end));
+            let read = store.get_ranges(key, &joined).await;
+            let mut parts = Vec::with_capacity(ranges.len());
+            for (run, mut bytes) in runs().zip(read.map_err(|error| failed(key.as_ref(), error))?) {
+                for range in run {
+                    let length = usize::try_from(range.end - range.start).ok();
+                    let length = length.filter(|length| *length <= bytes.len());
+                    let short =
+                        || ParquetError::EOF(format!("{key} is shorter than {} bytes", self.size));
+                    parts.push(bytes.split_to(length.ok_or_else(short)?));
+                }
+            }
+            return Ok(parts);
         }
         let mut wanted: BTreeSet<u64> = ranges.iter().flat_map(blocks_of).collect();
         let mut found = self.blocks.get(self.id, self.size, &wanted).await;

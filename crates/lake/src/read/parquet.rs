@@ -45,7 +45,8 @@ impl Pinned {
         }
         let read = async {
             let whole = self.footer(path, size).await?;
-            super::scan_footer::reduce(&whole, self.table.metadata()).map(Arc::new)
+            super::scan_footer::reduce(Arc::unwrap_or_clone(whole), self.table.metadata())
+                .map(Arc::new)
         };
         shared(kept, key, read).await
     }

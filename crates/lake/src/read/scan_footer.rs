@@ -40,10 +40,11 @@ const TIME_BOUNDS_KEY: &str = "watershed.time_bounds";
 const DICTIONARY_BYTES_MAX: i64 = 16 << 10;
 
 pub(super) fn reduce(
-    footer: &ParquetMetaData,
+    footer: ParquetMetaData,
     table: &TableMetadata,
 ) -> std::result::Result<ParquetMetaData, LakeError> {
-    let (file, groups) = (footer.file_metadata(), footer.row_groups());
+    let (file, mut whole) = (&footer.file_metadata().clone(), footer.into_builder());
+    let groups = whole.take_row_groups();
     let (mut kept, mut fields) = (Vec::new(), Vec::new());
     let derived = derived::names(file);
     for (id, found) in file_columns::by_id(table, file.schema_descr())? {
@@ -61,16 +62,16 @@ pub(super) fn reduce(
     }
     let root = Type::group_type_builder(file.schema().name()).with_fields(fields);
     let schema = Arc::new(SchemaDescriptor::new(Arc::new(root.build()?)));
-    let reduced = |(group, ordinal): (&RowGroupMetaData, i16)| {
+    let reduced = |(group, ordinal): (RowGroupMetaData, i16)| {
         RowGroupMetaData::builder(Arc::clone(&schema))
             .set_num_rows(group.num_rows())
             .set_total_byte_size(group.total_byte_size())
             .set_ordinal(ordinal)
-            .set_column_metadata(select(group.columns(), &kept))
+            .set_column_metadata(select(group.into_builder().take_columns(), &kept))
             .build()
     };
     let groups = groups
-        .iter()
+        .into_iter()
         .zip(0..)
         .map(reduced)
         .collect::<Result<Vec<_>>>()?;
@@ -84,12 +85,21 @@ pub(super) fn reduce(
         file.created_by().map(str::to_owned),
         Some(values.chain([arrow_schema(&schema, &groups)?]).collect()),
         schema,
-        file.column_orders().map(|orders| select(orders, &kept)),
+        file.column_orders()
+            .map(|orders| select(orders.clone(), &kept)),
     );
     Ok(ParquetMetaDataBuilder::new(file)
         .set_row_groups(groups)
-        .set_column_index(footer.column_index().map(|index| select_each(index, &kept)))
-        .set_offset_index(footer.offset_index().map(|index| select_each(index, &kept)))
+        .set_column_index(
+            whole
+                .take_column_index()
+                .map(|index| select_each(index, &kept)),
+        )
+        .set_offset_index(
+            whole
+                .take_offset_index()
+                .map(|index| select_each(index, &kept)),
+        )
         .build())
 }
 
@@ -105,15 +115,19 @@ fn renamed(leaf: &ColumnDescriptor, name: &str) -> Result<TypePtr> {
     builder.build().map(Arc::new)
 }
 
-fn select<T: Clone>(all: &[T], leaves: &[usize]) -> Vec<T> {
-    leaves
-        .iter()
-        .filter_map(|leaf| all.get(*leaf).cloned())
-        .collect()
+fn select<T>(all: Vec<T>, leaves: &[usize]) -> Vec<T> {
+    let mut all = Vec::from_iter(all.into_iter().map(Some));
+    // The cache counts the capacity.
+    let mut kept = Vec::with_capacity(leaves.len());
+    kept.extend(leaves.iter().filter_map(|leaf| all.get_mut(*leaf)?.take()));
+    kept
 }
 
-fn select_each<T: Clone>(groups: &[Vec<T>], leaves: &[usize]) -> Vec<Vec<T>> {
-    groups.iter().map(|group| select(group, leaves)).collect()
+fn select_each<T>(groups: Vec<Vec<T>>, leaves: &[usize]) -> Vec<Vec<T>> {
+    groups
+        .into_iter()
+        .map(|group| select(group, leaves))
+        .collect()
 }
 
 fn arrow_schema(schema: &SchemaDescriptor, groups: &[RowGroupMetaData]) -> Result<KeyValue> {

@@ -77,6 +77,23 @@ impl<'a> BitReader<'a> {
         Some(1 << bits | self.low(bits)?)
     }
 
+    /// Reads a Rice code, the gamma code of 1 and another Rice code at once, and returns the first.
+    /// Reads nothing unless these come next, are short, and the first is below `limit`.
+    #[inline]
+    pub(super) fn skip_single(&mut self, low_bits: [u32; 2], limit: u64) -> Option<u64> {
+        let bits = self.peek()?;
+        let high = bits.trailing_zeros();
+        let rest = bits.checked_shr(high + 1)?;
+        let value = (u64::from(high) << low_bits[0]) | (rest & ((1 << low_bits[0]) - 1));
+        let rest = rest >> low_bits[0];
+        let length = (high + low_bits[0] + (rest >> 1).trailing_zeros() + low_bits[1] + 3) as usize;
+        let fits = length <= PEEKED_BITS && self.read_bits + length <= 8 * self.bytes.len();
+        (rest & 1 == 1 && fits && value < limit).then(|| {
+            self.read_bits += length;
+            value
+        })
+    }
+
     /// The next bits, followed by zeros.
     #[inline]
     fn peek(&self) -> Option<u64> {

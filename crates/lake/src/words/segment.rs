@@ -76,7 +76,13 @@ impl Coding {
             .map(|hash| self.key_in_bucket(*hash))
             .peekable();
         let (mut bits, mut key, mut found) = (BitReader::new(bucket), 0, Vec::new());
+        let single = [GAP_BITS, self.low_bits(1)];
         for _ in 1..bits.gamma()? {
+            // Most words are in one block.
+            if let Some(gap) = bits.skip_single(single, wanted.peek()?.saturating_sub(key)) {
+                key += gap;
+                continue;
+            }
             key += bits.rice(GAP_BITS)?;
             let (count, mut next) = (bits.gamma()?, u64::from(self.first_block));
             let (low_bits, mut blocks) = (self.low_bits(count), 0);
