@@ -1,7 +1,7 @@
 //! The browser that a user agent names, by the rules of the ua-parser project, and crawlers.
 //!
 //! The rules take more than 100 MiB once they are compiled, and a millisecond for each user agent.
-//! They are therefore compiled at first use, and the plain forms of common browsers bypass them.
+//! They are therefore compiled at first use, and the plain forms of common clients bypass them.
 
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, LazyLock};
@@ -14,6 +14,15 @@ use crate::system::start;
 
 /// Longer names and versions are no real ones.
 const NAME_BYTES_MAX: usize = 48;
+
+/// The product, the name and the numbers of the version of common HTTP libraries.
+const LIBRARIES: [(&str, &str, usize); 5] = [
+    ("axios/", "axios", 3),
+    ("curl/", "curl", 3),
+    ("Go-http-client/", "Go-http-client", 3),
+    ("okhttp/", "okhttp", 3),
+    ("python-requests/", "Python Requests", 2),
+];
 
 /// The browser of a user agent. Unknown parts are `None`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -34,8 +43,17 @@ impl Browser {
         })
     }
 
-    /// A common browser whose user agent has no further word.
+    /// A common browser or library whose user agent has no further word.
     fn plain(text: &str) -> Option<Self> {
+        for (product, name, numbers) in LIBRARIES {
+            if let Some(version) = text.strip_prefix(product)
+                && version
+                    .bytes()
+                    .all(|byte| byte == b'.' || byte.is_ascii_digit())
+            {
+                return Self::with_version(name, version, numbers);
+            }
+        }
         let (platform, products) = text.strip_prefix("Mozilla/5.0 (")?.split_once(") ")?;
         let products = products.replacen("(KHTML, like Gecko) ", "", 1);
         let pairs = products
@@ -60,7 +78,11 @@ impl Browser {
             ["Gecko", "Firefox"] if is_desktop => ("Firefox", 1),
             _ => return None,
         };
-        let numbers: Vec<_> = versions[place].split('.').take(3).collect();
+        Self::with_version(name, versions[place], 3)
+    }
+
+    fn with_version(name: &str, version: &str, numbers_max: usize) -> Option<Self> {
+        let numbers: Vec<_> = version.split('.').take(numbers_max).collect();
         let is_version = numbers.len() > 1
             && numbers
                 .iter()
@@ -163,6 +185,12 @@ mod tests {
                 Some(device),
             );
             assert_eq!((own.name, own.version.as_deref(), own.device), expected);
+        }
+        for (product, ..) in LIBRARIES {
+            for text in ["1.1", "2.32.3", "10.0.4.7"].map(|version| format!("{product}{version}")) {
+                assert_eq!(Browser::plain(&text), Some(Browser::by_rules(&text)));
+                assert_eq!(Browser::plain(&format!("{text} Googlebot/2.1")), None);
+            }
         }
         let opera = format!("Mozilla/5.0 (Windows NT 10.0) {chrome} Safari/537.36 OPR/106.0.0.0");
         assert_eq!(Browser::of(&opera).name.as_deref(), Some("Opera"));
