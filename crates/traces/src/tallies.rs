@@ -2,6 +2,7 @@
 //!
 //! `GROUP BY` would need three grouping sets for this, at three times the cost.
 
+use std::cmp::Ordering;
 use std::collections::HashMap;
 
 use arrow::array::{Array as _, BooleanArray, Float64Array, Int64Array, StringArray};
@@ -14,6 +15,8 @@ const BINS_PER_E: f64 = 51.0;
 pub const BIN_SQL: &str = "floor(ln(abs(duration_ms) + 1e-9) * 51)";
 /// Weights are whole multiples of its inverse, so that their sums do not depend on the order.
 const WEIGHT_ONE: u32 = 1 << 20;
+/// The places of a list that are tried before a binary search.
+const GUESSES: usize = 4;
 /// The memory of a group besides its name and its lists.
 const GROUP_BYTES: usize = 256;
 
@@ -142,19 +145,34 @@ impl Bin {
 
 /// Finds or inserts a number in an ordered list. Most lists have few gaps, which the search uses.
 fn entry<'a, T: Default>(list: &'a mut Vec<(i64, T)>, number: i64, bytes: &mut usize) -> &'a mut T {
-    let middle = list.get(list.len() / 2).map_or(0, |(middle, _)| *middle);
-    let distance = isize::try_from(number.saturating_sub(middle)).unwrap_or(isize::MAX);
-    let guess = (list.len() / 2).saturating_add_signed(distance);
-    let found = match list.get(guess) {
-        Some((known, _)) if *known == number => Ok(guess),
-        _ => list.binary_search_by_key(&number, |(known, _)| *known),
-    };
+    let (mut open, mut guess) = (0..list.len(), list.len() / 2);
+    // Numbers are distinct, so the wanted one is at most as many places away as it differs.
+    for _ in 0..GUESSES {
+        if open.is_empty() {
+            break;
+        }
+        let known = list[guess].0;
+        let distance = usize::try_from(number.abs_diff(known)).unwrap_or(usize::MAX);
+        match known.cmp(&number) {
+            Ordering::Equal => return &mut list[guess].1,
+            Ordering::Less => {
+                open = guess + 1..open.end.min((guess + 1).saturating_add(distance));
+                guess = open.end - 1;
+            }
+            Ordering::Greater => {
+                open = open.start.max(guess.saturating_sub(distance))..guess;
+                guess = open.start;
+            }
+        }
+    }
+    let first = open.start;
+    let found = list[open].binary_search_by_key(&number, |(known, _)| *known);
     let at = found.unwrap_or_else(|at| {
-        list.insert(at, (number, T::default()));
+        list.insert(first + at, (number, T::default()));
         *bytes += 2 * size_of::<(i64, T)>();
         at
     });
-    &mut list[at].1
+    &mut list[first + at].1
 }
 
 impl Tally {
@@ -324,5 +342,23 @@ impl Tallies {
         let names = names.map(|name| name.map(str::to_owned));
         self.groups.push((names, Tally::default()));
         self.groups.len() - 1
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn entry_agrees_with_a_map() {
+        for spread in [7, 101, 1_009, 100_003] {
+            let (mut list, mut map) = (Vec::new(), BTreeMap::<i64, u32>::new());
+            let numbers = (0..900).map(|n| n * n * n % spread - 50);
+            for number in numbers.chain([i64::MIN, i64::MAX, 0]) {
+                *super::entry::<u32>(&mut list, number, &mut 0) += 1;
+                *map.entry(number).or_default() += 1;
+            }
+            assert_eq!(list, Vec::from_iter(map));
+        }
     }
 }
