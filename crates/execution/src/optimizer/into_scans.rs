@@ -7,6 +7,7 @@ use datafusion::common::Result;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::physical_expr::expressions::Column;
+use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
 use datafusion::physical_plan::ExecutionPlan;
@@ -29,6 +30,7 @@ impl PhysicalOptimizerRule for IntoScans {
     fn optimize(&self, plan: Plan, _: &ConfigOptions) -> Result<Plan> {
         let plan = plan.transform_down(time_buckets::below_aggregate)?.data;
         let plan = plan.transform_up(over_comparisons)?.data;
+        let plan = plan.transform_down(beside_shared)?.data;
         Ok(plan.transform_down(below_union)?.data)
     }
 
@@ -41,11 +43,12 @@ impl PhysicalOptimizerRule for IntoScans {
     }
 }
 
+fn is_derived(column: &ProjectionExpr) -> bool {
+    let found = column.expr.exists(|part| Ok(derived::of(part).is_some()));
+    found.unwrap_or(false)
+}
+
 fn reads_derived(projection: &ProjectionExec) -> bool {
-    let is_derived = |column: &ProjectionExpr| {
-        let found = column.expr.exists(|part| Ok(derived::of(part).is_some()));
-        found.unwrap_or(false)
-    };
     projection.expr().iter().any(is_derived) && runtime::is_on(Optimization::DerivedColumns)
 }
 
@@ -69,6 +72,60 @@ fn over_comparisons(mut node: Plan) -> Result<Transformed<Plan>> {
         (node, is_changed) = (Arc::new(both) as Plan, true);
     }
     Ok(Transformed::new_transformed(node, is_changed))
+}
+
+/// A projection with a costly value that is used twice stays apart, and only it reaches the scans.
+/// The derived values above it move into it, unless they need such a value.
+fn beside_shared(node: Plan) -> Result<Transformed<Plan>> {
+    let upper = node
+        .downcast_ref::<ProjectionExec>()
+        .filter(|upper| reads_derived(upper));
+    let lower = upper.and_then(|upper| upper.input().downcast_ref::<ProjectionExec>());
+    let Some((upper, lower)) = upper.zip(lower) else {
+        return Ok(Transformed::no(node));
+    };
+    let source = |column: &Column| &lower.expr()[column.index()];
+    let moves = |one: &ProjectionExpr| {
+        is_derived(one)
+            && collect_columns(&one.expr)
+                .iter()
+                .all(|column| source(column).expr.is::<Column>())
+    };
+    if !upper.expr().iter().any(moves) {
+        return Ok(Transformed::no(node));
+    }
+    let (mut above, mut below) = (upper.expr().to_vec(), Vec::<ProjectionExpr>::new());
+    let mut from_below = |wanted: &ProjectionExpr| {
+        let at = below
+            .iter()
+            .position(|known| known == wanted)
+            .unwrap_or_else(|| {
+                below.push(wanted.clone());
+                below.len() - 1
+            });
+        Arc::new(Column::new(&wanted.alias, at))
+    };
+    for (at, one) in above.iter_mut().enumerate() {
+        let is_moved = moves(one);
+        let rebased = Arc::clone(&one.expr).transform_up(|part| {
+            Ok(match part.downcast_ref::<Column>().map(source) {
+                Some(source) if is_moved => Transformed::yes(Arc::clone(&source.expr)),
+                Some(source) => Transformed::yes(from_below(source) as _),
+                None => Transformed::no(part),
+            })
+        });
+        one.expr = rebased?.data;
+        if is_moved {
+            one.expr = from_below(&ProjectionExpr::new(
+                Arc::clone(&one.expr),
+                format!("__derived_{at}"),
+            ));
+        }
+    }
+    let lower = Arc::new(ProjectionExec::try_new(below, Arc::clone(lower.input()))?);
+    Ok(Transformed::yes(Arc::new(ProjectionExec::try_new(
+        above, lower,
+    )?)))
 }
 
 fn below_union(node: Plan) -> Result<Transformed<Plan>> {

@@ -68,6 +68,9 @@ pub fn of_batch(batch: &RecordBatch) -> usize {
 
 /// The bytes of the largest value.
 pub(crate) fn of_widest(array: &dyn Array) -> usize {
+    if let Some(texts) = array.as_string_opt::<i32>() {
+        return texts.offsets().lengths().max().map_or(0, |bytes| bytes + 4);
+    }
     let is_uniform = is_fixed(array.data_type()) || array.null_count() == array.len();
     let rows = if is_uniform {
         array.len().min(1)

@@ -10,6 +10,7 @@ mod counts;
 pub(crate) mod derived;
 pub mod durations;
 mod files;
+mod folding;
 pub mod portable;
 mod read_ahead;
 mod repeated;

@@ -23,8 +23,8 @@ pub struct Predicates {
     pub names: Vec<u64>,
     pub actors: Vec<u64>,
     pub not_null: Vec<Column>,
-    /// One of these has a value.
-    pub any_not_null: Vec<Column>,
+    /// All columns of one of these have a value.
+    pub any_not_null: Vec<Vec<Column>>,
     /// For each of these columns, one of the values.
     pub ids: Vec<(Column, Vec<String>)>,
     /// One of these is the `person_id`.
@@ -183,15 +183,21 @@ fn one_of(expr: &Expr) -> Option<(&str, Vec<&str>)> {
     }
 }
 
-/// The columns of `a IS NOT NULL OR b IS NOT NULL OR …`.
-fn any_not_null(expr: &Expr) -> Option<Vec<Column>> {
+/// The columns that each alternative needs, if all are plain comparisons and one is `IS NOT NULL`.
+fn any_not_null(expr: &Expr) -> Option<Vec<Vec<Column>>> {
     let tested = |part: &Expr| match part {
         Expr::IsNotNull(tested) => Column::from_name(column(tested)?),
-        _ => None,
+        _ => Column::from_name(one_of(part)?.0),
     };
-    split_binary(expr, Operator::Or)
-        .into_iter()
-        .map(tested)
+    let all = split_binary(expr, Operator::Or);
+    all.iter().find(|one| matches!(one, Expr::IsNotNull(_)))?;
+    all.into_iter()
+        .map(|one| {
+            split_binary(one, Operator::And)
+                .into_iter()
+                .map(tested)
+                .collect()
+        })
         .collect()
 }
 

@@ -167,7 +167,8 @@ impl Events {
             let mut of_table = table.files(&filter).await?;
             let any = &predicates.any_not_null;
             of_table.retain(|file| {
-                any.is_empty() || !any.iter().all(|one| file.statistics.is_all_null(*one))
+                let has = |column: &Column| !file.statistics.is_all_null(*column);
+                any.is_empty() || any.iter().any(|all| all.iter().all(has))
             });
             if !predicates.persons.is_empty() && runtime::applies(Optimization::KeysFirst) {
                 // In a file without anonymous ids, the person is the actor.

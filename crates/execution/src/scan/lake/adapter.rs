@@ -8,13 +8,18 @@ use std::fmt;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use arrow::array::{Array as _, ArrayRef, AsArray as _, Int32Array, RecordBatch, new_null_array};
+use arrow::array::{
+    Array as _, ArrayRef, AsArray as _, BooleanArray, Int32Array, RecordBatch, new_null_array,
+};
+use arrow::buffer::BooleanBuffer;
 use arrow::compute::{cast, concat, take};
 use arrow::datatypes::{DataType, FieldRef, Int32Type, Schema, SchemaRef};
 use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
 use datafusion::common::{Result, ScalarValue};
 use datafusion::logical_expr::{ColumnarValue, Operator};
-use datafusion::physical_expr::expressions::{BinaryExpr, CastExpr, Column, Literal, lit};
+use datafusion::physical_expr::expressions::{
+    BinaryExpr, CastExpr, Column, IsNotNullExpr, IsNullExpr, Literal, lit,
+};
 use datafusion::physical_expr::utils::collect_columns;
 use datafusion::physical_expr_adapter::{
     DefaultPhysicalExprAdapter, PhysicalExprAdapter, PhysicalExprAdapterFactory,
@@ -25,7 +30,7 @@ use parking_lot::Mutex;
 use watershed_lake::ONLY_VALUE_KEY;
 
 use super::used_values::UsedValues;
-use super::{buckets, derived, repeated};
+use super::{buckets, derived, folding, repeated};
 use crate::runtime::{self, width};
 use crate::{Optimization, plans};
 
@@ -106,7 +111,8 @@ impl PhysicalExprAdapter for Adapter {
                 None => Transformed::no(part),
             })
         })?;
-        let rewritten = self.casts.rewrite(expr.data)?.transform_down(|part| {
+        let expr = folding::fold(self.casts.rewrite(expr.data)?, &self.file)?;
+        let rewritten = expr.transform_down(|part| {
             Ok(match self.per_value(&part)? {
                 Some(faster) => Transformed::new(faster, true, TreeNodeRecursion::Jump),
                 None => Transformed::no(part),
@@ -148,6 +154,12 @@ impl Adapter {
             && is_plain(cast.expr())
         {
             return Ok(Some(column));
+        }
+        if (expr.is::<IsNullExpr>() || expr.is::<IsNotNullExpr>())
+            && cast_column(expr.children()[0]).is_some()
+            && expr.children()[0].data_type(&self.file)? == DataType::Utf8
+        {
+            return Arc::clone(expr).with_new_children(vec![column]).map(Some);
         }
         let of_value = Arc::clone(expr).transform_down(|part| {
             Ok(match cast_column(&part) {
@@ -226,6 +238,25 @@ impl PerValue {
     }
 }
 
+/// A condition for some rows, if all values have one result. The last of `results` is that of NULL.
+fn uniform(results: &BooleanArray, keys: &Int32Array) -> Option<BooleanArray> {
+    let last = results.len() - 1;
+    let (of_values, value) = (results.slice(0, last), results.value(0));
+    if of_values.null_count() > 0 || of_values.true_count() != usize::from(value) * last {
+        return None;
+    }
+    let bits = match keys.nulls().filter(|_| results.value(last) != value) {
+        Some(valid) if value => valid.inner().clone(),
+        Some(valid) => !valid.inner(),
+        None if value => BooleanBuffer::new_set(keys.len()),
+        None => BooleanBuffer::new_unset(keys.len()),
+    };
+    Some(BooleanArray::new(
+        bits,
+        keys.nulls().filter(|_| results.is_null(last)).cloned(),
+    ))
+}
+
 impl PhysicalExpr for PerValue {
     fn evaluate(&self, batch: &RecordBatch) -> Result<ColumnarValue> {
         let column = self.column.evaluate(batch)?.into_array(batch.num_rows())?;
@@ -234,6 +265,9 @@ impl PhysicalExpr for PerValue {
             && let Some(results) = self.results(dictionary.values(), column.len())?
         {
             let mut keys = dictionary.keys().clone();
+            if let Some(same) = results.as_boolean_opt().and_then(|all| uniform(all, &keys)) {
+                return Ok(ColumnarValue::Array(Arc::new(same)));
+            }
             if keys.null_count() > 0 {
                 keys = Int32Array::from_iter_values(keys.iter().map(|key| key.unwrap_or(null_key)));
                 return Ok(take(&results, &keys, None)?.into());

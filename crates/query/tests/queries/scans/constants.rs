@@ -122,3 +122,29 @@ async fn range_reads_only_the_files_that_it_cuts() {
         assert_eq!(cold.store.take(".parquet").len(), files_read, "{sql}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn branches_that_a_file_rules_out_are_not_read() {
+    let (cold, engine, _) = world().await;
+    let plain = engine.clone().without(Optimization::ALL);
+    let terms = [
+        "event_name = 'x'",
+        "event_name = 'y'",
+        "log_level = 'a'",
+        "actor_id > 'b'",
+    ];
+    for (a, b) in terms.iter().flat_map(|a| terms.map(|b| (a, b))) {
+        let sql = format!(
+            "SELECT concat({a} AND {b}, '/', {a} OR {b}, CASE WHEN {a} THEN actor_id WHEN {b} THEN id END, attributes.k) FROM events ORDER BY 1"
+        );
+        assert_eq!(
+            query(&engine, "default", &sql).await,
+            query(&plain, "default", &sql).await,
+            "{sql}"
+        );
+    }
+    cold.store.take(".parquet");
+    let sql = "SELECT '' || count(*) FROM events WHERE event_name = 'x' OR actor_id > 'b'";
+    assert_eq!(query(&engine, "default", sql).await, ["249"]);
+    assert!(cold.store.take(".parquet").is_empty());
+}

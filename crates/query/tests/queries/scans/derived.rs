@@ -99,7 +99,8 @@ async fn derived_paths_have_the_values_of_random_documents() {
 }
 
 /// Statements that need nothing but derived values of `attributes`, `data` and `log_message`.
-const STATEMENTS: [&str; 13] = [
+const STATEMENTS: [&str; 14] = [
+    "SELECT error_fingerprint, coalesce(attributes.mixed, id), count(*) FROM events GROUP BY 1, 2 ORDER BY 1, 2",
     "SELECT error_fingerprint, min(timestamp) FROM events WHERE error_type IS NOT NULL GROUP BY 1 ORDER BY 1",
     "SELECT count(*) FROM events WHERE attributes.app.plan = 'plan 1'",
     "SELECT attributes['app.plan'], count(*) FROM events WHERE timestamp > to_timestamp_micros(9) GROUP BY 1 ORDER BY 1",
