@@ -101,6 +101,24 @@ pub(crate) async fn apply(planner: &Planner, plan: LogicalPlan) -> Result<Logica
         .try_rfold(plan, |plan, path| changed(plan, path, &holding_keys))
 }
 
+/// The position of a scan, if its keys can turn a large scan into a lookup.
+pub(crate) async fn leading(plan: &LogicalPlan, scan: &LogicalPlan) -> Option<Path> {
+    let none = Found::new();
+    for Link { from, to, .. } in links::of(plan) {
+        let node = from.path.iter().fold(plan, |node, at| node.inputs()[*at]);
+        let is_lookup = |end| matches!(cost(end, &none), Some(0 | 1));
+        if std::ptr::eq(node, scan)
+            && cost(&from, &none).is_some()
+            && !is_lookup(&from)
+            && !is_lookup(&to)
+            && is_large(&to).await
+        {
+            return Some(from.path);
+        }
+    }
+    None
+}
+
 /// Whether a scan has other conditions than a range and a type.
 fn is_narrowed(end: &End, found: &Found) -> bool {
     let wide = [Column::Timestamp, Column::EventType].map(Column::name);
@@ -213,23 +231,26 @@ async fn probe(planner: &Planner, end: &End, found: &Found) -> Result<Option<Vec
     Ok(Some(keys.into_iter().collect()))
 }
 
-fn restricted(mut plan: LogicalPlan, keys: &(String, Vec<String>)) -> Result<LogicalPlan> {
+fn restricted(plan: LogicalPlan, keys: &(String, Vec<String>)) -> Result<LogicalPlan> {
     if keys.1.is_empty() {
         return Ok(LogicalPlan::EmptyRelation(EmptyRelation {
             produce_one_row: false,
             schema: Arc::clone(plan.schema()),
         }));
     }
+    filtered(plan, condition(keys))
+}
+
+/// A scan with one more condition.
+pub(crate) fn filtered(mut plan: LogicalPlan, condition: Expr) -> Result<LogicalPlan> {
     if let LogicalPlan::TableScan(scan) = &mut plan {
-        scan.filters.push(condition(keys));
+        scan.filters.push(condition.clone());
     }
-    LogicalPlanBuilder::from(plan)
-        .filter(condition(keys))?
-        .build()
+    LogicalPlanBuilder::from(plan).filter(condition)?.build()
 }
 
 /// Replaces the node at a path.
-fn changed(
+pub(crate) fn changed(
     plan: LogicalPlan,
     path: &[usize],
     change: &dyn Fn(LogicalPlan) -> Result<LogicalPlan>,

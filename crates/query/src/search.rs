@@ -14,6 +14,7 @@
 
 mod candidates;
 mod conditions;
+mod joined;
 mod longest;
 mod matches;
 mod overlap;
@@ -39,7 +40,7 @@ use crate::Engine;
 use crate::Optimization;
 use crate::SearchIncomplete;
 use crate::keys_first;
-use crate::runtime::{self, cores};
+use crate::runtime::{self, Scope, cores};
 use crate::session::Planner;
 use candidates::Candidates;
 use conditions::{OnError, is_caused_by_a_value};
@@ -67,14 +68,45 @@ pub(crate) async fn execute(
         if let Some(rows) = Box::pin(longest::execute(&planner, &plan)).await? {
             return Ok(rows);
         }
+        if let Some(rows) = Box::pin(joined::execute(&planner, &plan, deadline)).await? {
+            return Ok(rows);
+        }
         let plan = Box::pin(keys_first::apply(&planner, plan)).await?;
         return engine.execute(tenant, planner.physical(&plan).await?).await;
     };
+    start(planner, shape, deadline).await
+}
+
+/// Runs a plan with few rows to its end. Returns their number, and the rows.
+async fn held(planner: &Planner, plan: &LogicalPlan) -> Result<(usize, SendableRecordBatchStream)> {
+    let mut rows = planner.physical(plan).await?.execute()?;
+    let (schema, mut held) = (rows.schema(), Vec::new());
+    while let Some(batch) = rows.try_next().await? {
+        held.push((Scope::current().reserve(crate::batch_bytes(&batch))?, batch));
+    }
+    let count = held.iter().map(|(_, batch)| batch.num_rows()).sum();
+    let batches = stream::iter(held).map(|(_, batch)| Ok(batch));
+    Ok((
+        count,
+        Box::pin(RecordBatchStreamAdapter::new(schema, batches)),
+    ))
+}
+
+async fn start(
+    planner: Planner,
+    shape: Shape,
+    deadline: Instant,
+) -> Result<SendableRecordBatchStream> {
     let sources = Arc::new(Sources::list(planner, shape).await?);
     if sources.may_have_null_times() || !runtime::applies(Optimization::Search) {
-        return sources.planner.physical(&plan).await?.execute();
+        return sources
+            .planner
+            .physical(&sources.shape.plan)
+            .await?
+            .execute();
     }
     let now = Instant::now();
+    let schema = Arc::clone(sources.shape.plan.schema().inner());
     let search = Search {
         candidates: Arc::new(Mutex::new(Candidates::new(sources.shape.candidates))),
         sources,
@@ -93,7 +125,7 @@ pub(crate) async fn execute(
         Ok(Box::pin(search.next()).await?.map(|batch| (batch, search)))
     });
     Ok(Box::pin(RecordBatchStreamAdapter::new(
-        Arc::clone(plan.schema().inner()),
+        schema,
         batches.fuse(),
     )))
 }

@@ -11,19 +11,17 @@ use datafusion::execution::SendableRecordBatchStream;
 use datafusion::logical_expr::{
     Expr, Filter, LogicalPlan, LogicalPlanBuilder, Sort, TableScan, col, lit,
 };
-use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use watershed_schema::Column;
 
 use super::shape::is_repeatable;
+use crate::Optimization;
 use crate::functions::Internal;
 use crate::plans::{origin, without_alias};
-use crate::runtime::{self, Scope};
+use crate::runtime;
 use crate::scan::events::Events;
 use crate::scan::lake::durations;
 use crate::scan::predicates::Predicates;
 use crate::session::Planner;
-use crate::{Optimization, batch_bytes};
 
 /// The largest `LIMIT`.
 const ROWS_MAX: usize = 1_000;
@@ -49,17 +47,9 @@ pub(super) async fn execute(
             break;
         }
         let bounded = at_least(plan.clone(), bounds[pages - 1])?;
-        let mut rows = planner.physical(&bounded).await?.execute()?;
-        let (schema, mut held) = (rows.schema(), Vec::new());
-        while let Some(batch) = rows.try_next().await? {
-            held.push((Scope::current().reserve(batch_bytes(&batch))?, batch));
-        }
-        let found: usize = held.iter().map(|(_, batch)| batch.num_rows()).sum();
+        let (found, rows) = super::held(planner, &bounded).await?;
         if found == wanted {
-            let batches = stream::iter(held).map(|(_, batch)| Ok(batch));
-            return Ok(Some(Box::pin(RecordBatchStreamAdapter::new(
-                schema, batches,
-            ))));
+            return Ok(Some(rows));
         }
         // Half as many again as this yield suggests.
         pages = pages * wanted * 3 / (2 * found.max(1));

@@ -43,10 +43,11 @@ impl Executable {
 }
 
 /// Creates physical plans for an optimized query, or for variants of it.
+#[derive(Clone)]
 pub(crate) struct Planner {
     pub(crate) state: Box<SessionState>,
     is_large: bool,
-    _memory: Reservation,
+    _memory: Arc<Reservation>,
 }
 
 impl Planner {
@@ -54,7 +55,7 @@ impl Planner {
         let (mut state, plan) = query.into_parts();
         let scope = Scope::current();
         let nodes = expansion::expanded_nodes(&plan)?;
-        let _memory = scope.reserve(nodes * NODE_BYTES)?;
+        let _memory = Arc::new(scope.reserve(nodes * NODE_BYTES)?);
         let is_large = nodes > LARGE_NODES;
         let optimize = || state.optimize(&unused_columns::of_scan(plan)?);
         let plan = threads::compute(is_large, || scope.while_folding(optimize))?;

@@ -109,6 +109,40 @@ async fn join_with_many_keys_changes_sides_unless_its_rows_are_selected_too() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn newest_rows_of_a_join_are_looked_up() {
+    let world = World::new(20).await;
+    let (engine, plain) = (world.engine(&[]), world.engine(&[KeysFirst]));
+    let join = |partner: &str, order: &str| {
+        format!(
+            "SELECT concat(a.id, b.id) FROM events b JOIN events a USING (trace_id) WHERE a.event_name = 'a' AND {partner}
+               AND a.timestamp >= '1970-01-01' ORDER BY a.timestamp {order}, 1 LIMIT 9"
+        )
+    };
+    let first = run(&engine, &join("true", "ASC")).await.unwrap();
+    // In the last, the newest events have no partners.
+    for (sql, files) in [
+        (join("true", "ASC"), 1..4),
+        (join("true", "DESC"), 1..4),
+        (join("b.id NOT LIKE '%0 %'", "DESC"), 20..21),
+    ] {
+        world.0.store.take("");
+        let rows = run(&engine, &sql).await.unwrap();
+        let read = world.0.store.take(".parquet").len();
+        assert!(files.contains(&read), "{read} files: {sql}");
+        assert!(rows.len() == 9 && !rows.concat().contains("other"));
+        assert_eq!(rows, run(&plain, &sql).await.unwrap());
+    }
+    let user = DeleteFilter::Tenant {
+        ns: "default".to_owned(),
+        rows: Some("u0".to_owned()).into(),
+    };
+    let limits = CompactionLimits::default();
+    world.0.lake.delete(&user, &limits, Epoch(1)).await.unwrap();
+    let left = run(&engine, &join("true", "ASC")).await.unwrap();
+    assert!(first.concat().contains("default 0 0") && !left.concat().contains("default 0 0"));
+}
+
 /// Each has the columns `k` and `id`.
 const SIDES: [&str; 12] = [
     "SELECT trace_id AS k, id FROM events",
