@@ -124,6 +124,7 @@ def name_persons(client: Client, rows: list[dict[str, Any]]) -> Any:
     for columns, where in [(", ".join(latest), "actor_name IS NOT NULL OR traits IS NOT NULL"), ("NULL AS name", "true")]:
         if left := quoted(ids - {user["actor_id"] for user in users}):
             users += client.sql(f"SELECT actor_id, {columns} FROM events WHERE actor_id IN ({left}) AND ({where}) GROUP BY 1")
+        ids -= {row["person_id"] for row in rows if row.get("is_identified")}
     return users
 
 
@@ -163,12 +164,7 @@ def services(client: Client, service: str = "") -> Any:
 def error_group(client: Client) -> Any:
     """Includes the list, which has the fingerprint of this release."""
     fingerprint = next(group["fingerprint"] for group in client.get("errors")["groups"] if group["type"] == "LockError")
-    client.get(f"errors/{fingerprint}", last="true")
-    places = "http_route,browser_name,service_version,resource_ns"
-    return client.sql(f"""SELECT {places}, sum(n) AS count FROM (SELECT error_fingerprint, {places}, count(*) AS n FROM events
-        WHERE $range AND error_fingerprint IS NOT NULL GROUP BY 1, {places})
-        WHERE CASE WHEN n > 0 THEN error_fingerprint IN ('{fingerprint}') END
-        GROUP BY GROUPING SETS ((), ({places.replace(",", "), (")})) ORDER BY count DESC, {places} LIMIT 1000""")
+    return client.get(f"errors/{fingerprint}", last="true")
 
 
 def outliers(client: Client, low_ms: int, high_ms: int, step_s: int = 0) -> Any:

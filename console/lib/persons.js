@@ -11,9 +11,10 @@ const EMAIL_SQL = "CASE WHEN event_name = 'identify' THEN json_get(traits, 'emai
 
 /**
  * Returns a function that describes each of these persons.
- * @param {(string | undefined)[]} ids values of `person_id` @param {AbortSignal} signal @returns {Promise<(id: string) => Person>}
+ * @param {(string | undefined)[]} ids values of `person_id` @param {AbortSignal} signal
+ * @param {string[]} identified those that are known to be users @returns {Promise<(id: string) => Person>}
  */
-export async function namePersons(ids, signal) {
+export async function namePersons(ids, signal, identified = []) {
   const users = new Map();
   // Few files have names. Only the remaining ids are sought in all others.
   for (const [values, condition] of [
@@ -24,6 +25,7 @@ export async function namePersons(ids, signal) {
     if (list.length === 0) break;
     const statement = `SELECT actor_id, ${values} FROM events WHERE actor_id IN (${list}) AND (${condition}) GROUP BY 1`;
     for (const row of await sql(statement, signal)) users.set(row.actor_id, row);
+    for (const id of identified) if (!users.has(id)) users.set(id, {});
   }
   return (id) => {
     const user = users.get(id);

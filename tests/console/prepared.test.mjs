@@ -17,7 +17,7 @@ const VIEWS = ["overview", "explore", "explore:activity", "logs", "services", "e
 const iso = (/** @type {number} */ time) => new Date(time).toISOString();
 after(killServers);
 
-/** Spans, lines and page views over two hours, of which twenty fail. @param {number} count of each */
+/** Spans, lines, page views and web vitals over two hours, of which twenty fail. @param {number} count of each */
 const events = (count) =>
   Array.from({ length: count }, (_, n) => {
     const common = {
@@ -31,6 +31,7 @@ const events = (count) =>
       { ...common, ...error, event_type: "trace", event_name: `GET /${n % 5}`, duration_ms: 1 + (n % 90) },
       { ...common, ...error, event_type: "log", event_name: "line", log_level: "info", log_message: `read ${n}` },
       { ...common, event_type: "page", event_name: "Home" },
+      { ...common, event_type: "vital", event_name: "LCP", vital_name: "LCP", vital_value: n },
     ];
   }).flat();
 
@@ -49,7 +50,7 @@ const decoded = async (nodes) => (await metric(nodes, "query_rows_decoded_total"
 /** Stores events in settled files, and waits for the work ahead. @param {Server[]} nodes @param {object[]} all */
 async function prepare(nodes, all) {
   // An hour needs two files to be merged, and a merge makes at most six slices of each.
-  const size = Math.min(all.length / 4, 2250);
+  const size = Math.min(all.length / 4, 3000);
   for (let first = 0; first < all.length; first += size) {
     await nodes[0].send(all.slice(first, first + size));
     await eventually(async () => {
@@ -89,7 +90,7 @@ const sent = [];
 page.on("request", (request) => {
   const { pathname, search } = new URL(request.url());
   const body = request.postDataJSON() ?? undefined;
-  const isReport = /^\/v1\/(facets|services|errors)$/.test(pathname) && !search.includes("persons=true");
+  const isReport = /^\/v1\/(facets|services|errors|web-vitals)$/.test(pathname) && !search.includes("persons=true");
   if (isReport || /count\(\*\)/.test(body?.sql)) sent.push({ path: pathname + search, body });
 });
 
@@ -109,8 +110,7 @@ const ofDay = [...(await requestsOf({ last: "1d" })), ...JAEGER.map((path) => ({
 const ofOthers = [...(await requestsOf({ last: "6h" })), ...(await requestsOf({ last: "14d" }))];
 const ofCut = await requestsOf({ from: iso(START + 0.37 * HOUR), to: iso(START + 24.37 * HOUR) });
 await visit(page, plain, "services", { last: "1d", id: "service-1", environment: "test" });
-const [{ fingerprint }] = (await plain.json("/v1/errors?since=1d")).groups;
-await visit(page, plain, "errors", { last: "1d", id: fingerprint });
+await visit(page, plain, "vitals", { last: "1d" });
 ofDay.push(...sent.splice(0));
 assert.match(JSON.stringify(ofDay), /service=service-1.*http_route/);
 await close();

@@ -51,31 +51,22 @@ export async function precedingEvents({ id, timestamp, session_id: session, trac
   );
 }
 
-/** The most frequent pages, browsers and releases of a group's events. @param {Row} group @param {import("../../lib/time.js").Range} range @param {AbortSignal} signal */
-export async function places({ fingerprint, merged }, range, signal) {
-  const fields = Object.keys(PLACES);
-  // `CASE` keeps the group out of the scan, whose states the server has prepared.
-  const rows = await sql(
-    `SELECT ${fields}, sum(n) AS count FROM (SELECT error_fingerprint, ${fields}, count(*) AS n FROM events
-      WHERE ${rangeSql(range)} AND error_fingerprint IS NOT NULL GROUP BY 1, ${fields})
-    WHERE CASE WHEN n > 0 THEN error_fingerprint IN (${[fingerprint, ...merged].map(quote)}) END
-    GROUP BY GROUPING SETS ((), (${fields.join("), (")})) ORDER BY count DESC, ${fields} LIMIT 1000`,
-    signal,
-  );
-  const lists = fields
-    .map((field) => ({ field, values: rows.filter((row) => field in row).slice(0, 3) }))
+/** The most frequent pages, browsers and releases of a group's events. @param {Row[]} all */
+export function places(all) {
+  const lists = Object.keys(PLACES)
+    .map((field) => ({ field, values: all.filter((place) => place.field === field) }))
     .filter(({ values }) => values.length > 0)
     .map(({ field, values }) =>
       h(
         "div",
         {},
         h("h3", "muted", PLACES[field]),
-        values.map(({ [field]: value, count }) =>
+        values.map(({ value, share }) =>
           h(
             "a",
             { class: "row", href: linkWith({ q: toggle(param("q"), field, value) }) },
             h("span", "clip grow", value),
-            muted(percent(count / rows[0].count)),
+            muted(percent(share)),
           ),
         ),
       ),

@@ -43,7 +43,7 @@ async function render(signal) {
   const persons = person_ids.map((id) => h("a", { href: link("people", { id }) }, personOf(id).label));
   const events = link("explore", { q: group.search, ...(isMoved && rangeParams(range)) });
   const [where, before] = [region("card places"), region("card before")];
-  where.load([], async () => places(group, range, signal));
+  where.load([], async () => places(group.places));
   before.load([], async () => precedingEvents(shown, signal));
   return [
     isMoved &&

@@ -87,6 +87,7 @@ async function load(query, signal) {
   const personOf = await namePersons(
     rows.map((row) => row.person_id),
     signal,
+    rows.filter((row) => row.is_identified).map((row) => row.person_id),
   );
   const list = table(rows, [
     { title: "Person", cell: (row) => personLink(personOf(row.person_id)) },

@@ -10,11 +10,13 @@ pub mod dates;
 pub mod duration;
 mod error_reports;
 mod exact_sum;
+mod final_vitals;
 mod grouping;
 pub(crate) mod has_word;
 mod internal;
 mod json_get;
 pub mod json_syntax;
+mod names_person;
 mod occurrences;
 pub(crate) mod pattern;
 pub mod percentile;
@@ -109,6 +111,7 @@ static SCALARS: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
     ];
     let others = [
         has_word::function(),
+        names_person::function(),
         occurrences::function(),
         spans::duration_bucket(),
         json_get::has::JsonHas::default().into(),
@@ -123,7 +126,7 @@ static AGGREGATES: LazyLock<Vec<Arc<AggregateUDF>>> = LazyLock::new(|| {
     let mut all = SessionStateDefaults::default_aggregate_functions();
     all.push(Arc::new(crate::upstream::percentile_groups::function()));
     all.extend(value_counts::functions().map(Arc::new));
-    all.push(Arc::new(error_reports::function()));
+    all.extend([error_reports::function(), final_vitals::function()].map(Arc::new));
     all.extend(spans::aggregates().map(Arc::new));
     all.extend(
         [&EXACT_SUM, &WINDOW_FUNNEL, &COHORT_RETENTION].map(|function| Arc::clone(function)),

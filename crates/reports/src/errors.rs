@@ -11,19 +11,21 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use watershed_grouping::{is_earlier, short_type};
-use watershed_query::{ErrorKind, QueryError};
-use watershed_schema::DAY_US;
+use watershed_query::QueryError;
+use watershed_schema::{DAY_US, Placeholders};
 use watershed_supervision::boxed;
 
 pub use changes::KnownErrors;
 pub use marks::{Change, ErrorStatus, Marks};
 
 use crate::Reader;
-use crate::selection::{Axis, Selection, time};
+use crate::selection::{Axis, Selection, list, time};
 use marks::check_fingerprint;
 use sql::{Extent, Packing, Statements};
 
 const GROUPS_MAX: usize = 500;
+/// The traces whose persons are looked up. With more, most slices of a busy day have one.
+const TRACES_MAX: usize = 256;
 /// The time before a range in which the first occurrence is looked for.
 const LOOKBACK_US: i64 = 30 * DAY_US;
 
@@ -85,11 +87,24 @@ pub struct ErrorDetails {
     /// Up to 20 affected persons.
     #[schemars(with = "Vec<String>")]
     person_ids: Vec<Value>,
+    /// The three most frequent values of `browser_name`, `http_route`, `resource_ns` and `service_version`,
+    /// whatever the search.
+    places: Vec<Place>,
     /// Up to 20 of the newest events, one for each trace, with columns such as `timestamp`,
     /// `error_stack`, `trace_id`, `session_id`, `http_url` and `browser_name`. Where they apply, also
     /// `raw_stack`, `excerpts`, `missing_maps`, `unused_maps` and `breadcrumbs` (`docs/reference/source-maps.md`).
     #[schemars(with = "Vec<serde_json::Map<String, Value>>")]
     pub occurrences: Vec<Value>,
+}
+
+/// A frequent value among the events of a group.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "ErrorPlace")]
+struct Place {
+    field: String,
+    value: String,
+    /// Of the group's events in the range, from 0 to 1.
+    share: f64,
 }
 
 #[derive(Deserialize)]
@@ -135,10 +150,13 @@ impl Marks {
     }
 }
 
-/// Statements with the states of the list, and of the times and the users of its groups.
-pub(crate) fn prepared(selection: &Selection) -> Result<[String; 3], QueryError> {
+/// Statements with the states of the list, and of the times, the persons and the places of its groups.
+pub(crate) fn prepared(
+    selection: &Selection,
+    placeholders: &Placeholders,
+) -> Result<[String; 5], QueryError> {
     let marks = Marks::default();
-    let sql = Statements::new(selection, &marks)?;
+    let sql = Statements::new(selection, &marks, placeholders)?;
     let times = sql.extreme(
         "min",
         &[""],
@@ -148,7 +166,9 @@ pub(crate) fn prepared(selection: &Selection) -> Result<[String; 3], QueryError>
     Ok([
         sql.groups(None, 1, Packing::All),
         times,
-        sql.actors(&[""], "true"),
+        sql.users(&[""]),
+        sql.unnamed(&[""]),
+        sql.places(""),
     ])
 }
 
@@ -162,7 +182,7 @@ impl Reader {
         status: Option<ErrorStatus>,
         counts_persons: bool,
     ) -> Result<ErrorGroups, QueryError> {
-        let mut sql = Statements::new(selection, marks)?;
+        let mut sql = Statements::new(selection, marks, self.engine.placeholders())?;
         let mut rows = self.error_rows(&sql, None, GROUPS_MAX + 1).await?;
         let is_truncated = rows.len() > GROUPS_MAX;
         rows.truncate(GROUPS_MAX);
@@ -176,7 +196,7 @@ impl Reader {
             );
             let persons = self.figures(Some(statement)).await?;
             for group in &mut groups {
-                group.persons = persons.get(&group.fingerprint).copied();
+                group.persons = Some(persons.get(&group.fingerprint).copied().unwrap_or(0));
             }
         }
         Ok(ErrorGroups {
@@ -195,7 +215,7 @@ impl Reader {
         fingerprint: &str,
     ) -> Result<Option<ErrorDetails>, QueryError> {
         check_fingerprint("fingerprint", fingerprint)?;
-        let mut sql = Statements::new(selection, marks)?;
+        let mut sql = Statements::new(selection, marks, self.engine.placeholders())?;
         let newest: Vec<Figure> = match is_earlier(fingerprint) {
             true => self.select(sql.newest(fingerprint, true)).await?,
             false => Vec::new(),
@@ -222,6 +242,7 @@ impl Reader {
                 .iter()
                 .filter_map(|row| row.get("who").cloned())
                 .collect(),
+            places: self.select(sql.places(&group.fingerprint)).await?,
             occurrences: self.occurrences(&sql, &group.fingerprint).await?,
             group,
         }))
@@ -236,7 +257,8 @@ impl Reader {
         fingerprint: &str,
     ) -> Result<Option<ErrorDetails>, QueryError> {
         check_fingerprint("fingerprint", fingerprint)?;
-        let sql = Statements::new(selection, marks)?.newest(marks.group(fingerprint), false);
+        let sql = Statements::new(selection, marks, self.engine.placeholders())?
+            .newest(marks.group(fingerprint), false);
         let Some(last) = self.select::<Figure>(sql).await?.pop() else {
             return Ok(None);
         };
@@ -260,19 +282,36 @@ impl Reader {
         sql: &mut Statements<'_>,
         groups: &[&str],
     ) -> Result<String, QueryError> {
-        let placeholders = self.engine.placeholders();
-        let extent = self
-            .select::<Extent>(sql.extent(groups, placeholders))
-            .await?
-            .pop();
-        if let Some(extent) = &extent {
-            sql.narrow(extent.from_us, extent.to_us);
+        let Some(extent) = self.select::<Extent>(sql.extent(groups)).await?.pop() else {
+            return Ok(sql.affected(groups));
+        };
+        sql.narrow(extent.from_us, extent.to_us);
+        if sql.selection.has_search() {
+            return Ok(sql.affected(groups));
         }
-        Ok(sql.affected(
-            groups,
-            extent.is_none_or(|extent| extent.names_users),
-            placeholders,
-        ))
+        let mut all = vec![sql.users(groups)];
+        all.extend(extent.has_visitors.then(|| sql.visitors(groups)));
+        if extent.has_unnamed {
+            let unnamed = sql.unnamed(groups);
+            let statement = format!(
+                "SELECT DISTINCT trace AS id FROM ({unnamed}) LIMIT {}",
+                TRACES_MAX + 1
+            );
+            let traces = self.ids(statement).await?;
+            let join = match traces.len() {
+                0 => None,
+                1..=TRACES_MAX => Some(format!(
+                    "trace_id IN ({})",
+                    list(traces.iter().map(String::as_str))
+                )),
+                _ => Some("true".to_owned()),
+            }
+            .map(|condition| sql.join_persons(&condition));
+            all.extend(join.map(|join| {
+                format!("SELECT fingerprint, other AS who FROM ({unnamed}) AS reports {join}")
+            }));
+        }
+        Ok(all.join(" UNION ALL "))
     }
 
     async fn error_rows(
@@ -281,14 +320,9 @@ impl Reader {
         wanted: Option<&str>,
         limit: usize,
     ) -> Result<Vec<Row>, QueryError> {
-        match self.select(sql.groups(wanted, limit, Packing::All)).await {
-            Err(busy @ QueryError::Busy { .. }) => Err(busy),
-            Err(error) if error.kind() == ErrorKind::ResourceExhausted => {
-                self.select(sql.groups(wanted, limit, Packing::ByTrace))
-                    .await
-            }
-            rows => rows,
-        }
+        let [all, by_trace] =
+            [Packing::All, Packing::ByTrace].map(|packing| sql.groups(wanted, limit, packing));
+        self.select_packed(all, by_trace).await
     }
 
     /// One event for each trace, or more if that is of a process. Missing context comes from the trace.

@@ -6,7 +6,8 @@ use watershed_query::QueryError;
 use watershed_schema::sql::literal;
 use watershed_supervision::boxed;
 
-use crate::selection::{MICROS, Selection, between, list};
+use crate::errors::sql::unnamed;
+use crate::selection::{MICROS, SHARED_US_MAX, Selection, between, list};
 use crate::{Reader, whole};
 
 const LISTED_MAX: usize = 100;
@@ -41,12 +42,14 @@ pub struct Persons {
 #[schemars(rename = "PersonSummary")]
 struct Person {
     person_id: String,
+    /// Whether it is a user, and not an anonymous visitor.
+    is_identified: bool,
     /// RFC 3339.
     last_seen: String,
     sessions: u64,
     /// The events with `is_product_event`.
     product_events: u64,
-    /// The events with `is_error`.
+    /// The events with `is_error`, and the person's traces with an exception that names no person.
     errors: u64,
 }
 
@@ -85,7 +88,7 @@ struct Number {
 }
 
 impl Reader {
-    async fn ids(&self, sql: String) -> Result<Vec<String>, QueryError> {
+    pub(crate) async fn ids(&self, sql: String) -> Result<Vec<String>, QueryError> {
         let rows = self.select::<Id>(sql).await?;
         Ok(rows.into_iter().map(|row| row.id).collect())
     }
@@ -138,11 +141,24 @@ impl Reader {
         if ids.is_empty() {
             return Ok(Persons::default());
         }
+        // The states of these weeks are prepared.
+        let from_us = if who.is_empty() {
+            selection.from_us
+        } else {
+            selection.to_us - SHARED_US_MAX
+        };
+        let failed = unnamed(
+            self.engine.placeholders(),
+            &between(from_us, selection.to_us),
+        );
         let sql = format!(
             "SELECT person_id, max(timestamp) AS last_seen, count(DISTINCT session_id) AS sessions,
-               count(*) FILTER (WHERE is_product_event) AS product_events, {ERRORS}
-             FROM events WHERE {events} AND person_id IN ({}) GROUP BY 1
-             ORDER BY person_id = {exact} DESC, last_seen DESC, person_id",
+               bool_or(is_user) AS is_identified, count(*) FILTER (WHERE is_product_event) AS product_events, count(DISTINCT trace) + {ERRORS}
+             FROM (SELECT DISTINCT trace FROM ({failed})) AS failed RIGHT JOIN (
+               SELECT person_id, timestamp, session_id, trace_id, is_product_event, is_error,
+                 (person_id = anonymous_id) IS NOT TRUE OR (person_id = actor_id) IS TRUE AS is_user
+               FROM events WHERE {events} AND person_id IN ({})) AS own ON trace = trace_id
+             GROUP BY 1 ORDER BY person_id = {exact} DESC, last_seen DESC, person_id",
             list(ids.iter().map(String::as_str))
         );
         let persons: Vec<Person> = self.select(sql).await?;

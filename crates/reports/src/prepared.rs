@@ -4,12 +4,13 @@
 
 use watershed_query::QueryError;
 use watershed_query::analysis::range::Range;
+use watershed_schema::Placeholders;
 use watershed_traces::Scope;
 use watershed_traces::span::Names;
 
 use crate::analytics::facets;
 use crate::selection::{MICROS, SHARED_STEP_US, SHARED_US_MAX, between};
-use crate::{Selection, errors, services};
+use crate::{Selection, errors, services, vitals};
 
 const ACTIVITY: &str = "event_type NOT IN ('metric', 'replay')";
 const EXPLORED: &str = "event_type service_name outcome log_level event_name";
@@ -36,8 +37,6 @@ const COUNTS: [(&str, &str); 2] = [
         "duration_ms IS NOT NULL",
     ),
 ];
-/// Those on the page of an error.
-const PLACES: &str = "http_route, browser_name, service_version, resource_ns";
 
 /// SQL for the number `n` and the `latest` time of some events, by their type, service and name.
 #[must_use]
@@ -49,16 +48,19 @@ pub fn names_sql(condition: &str) -> String {
 }
 
 /// The statements over the weeks before a time. This parses SQL, which needs the stack of a query thread.
-pub fn statements(to_us: i64) -> Result<Vec<String>, QueryError> {
+pub fn statements(to_us: i64, placeholders: &Placeholders) -> Result<Vec<String>, QueryError> {
     let from_us = (to_us - SHARED_US_MAX).max(0);
     let mut spans = Scope::of(from_us, to_us);
     let mut all =
         Vec::from(services::PREPARED_STEPS_US.map(|step_us| services::in_steps(&spans, step_us)));
-    all.extend(errors::prepared(&Selection {
-        search: String::new(),
-        from_us,
-        to_us,
-    })?);
+    all.extend(errors::prepared(
+        &Selection {
+            search: String::new(),
+            from_us,
+            to_us,
+        },
+        placeholders,
+    )?);
     let range = Range {
         from_us: Some(from_us),
         to_us: Some(to_us),
@@ -76,10 +78,7 @@ pub fn statements(to_us: i64) -> Result<Vec<String>, QueryError> {
     }));
     let times = between(from_us, to_us);
     all.push(names_sql(&times));
-    all.push(format!(
-        "SELECT error_fingerprint, {PLACES}, count(*) AS n FROM events
-         WHERE {times} AND error_fingerprint IS NOT NULL GROUP BY 1, {PLACES}"
-    ));
+    all.push(vitals::packed(&times));
     all.push(Names::Services.sql(&spans));
     "any".clone_into(&mut spans.service);
     all.push(Names::OperationsWithKinds.sql(&spans));

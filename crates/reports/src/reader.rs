@@ -5,7 +5,7 @@ use arrow::json::ArrayWriter;
 use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use serde::de::DeserializeOwned;
 use watershed_memory::request;
-use watershed_query::{Engine, QueryError, batch_bytes};
+use watershed_query::{Engine, ErrorKind, QueryError, batch_bytes};
 use watershed_schema::TenantId;
 
 /// The reports of a tenant. Its creator has checked that the caller may read them.
@@ -29,6 +29,21 @@ impl Reader {
         let rows = self.engine.sql(&self.tenant, sql, None).await?;
         let adopt = |batch: &RecordBatch| request::adopt(batch_bytes(batch));
         Ok(rows.batches.inspect_ok(adopt).boxed())
+    }
+
+    /// Runs a statement that packs its events into one value, or if that is too large, one that can spill.
+    pub(crate) async fn select_packed<T: DeserializeOwned>(
+        &self,
+        packed: String,
+        spilling: String,
+    ) -> Result<Vec<T>, QueryError> {
+        match self.select(packed).await {
+            Err(busy @ QueryError::Busy { .. }) => Err(busy),
+            Err(error) if error.kind() == ErrorKind::ResourceExhausted => {
+                self.select(spilling).await
+            }
+            rows => rows,
+        }
     }
 
     /// Runs a statement that limits its result, and reads each row as a struct.

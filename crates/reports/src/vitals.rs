@@ -10,6 +10,9 @@ use crate::Reader;
 use crate::selection::{MICROS, Selection, between, list};
 
 const GROUPS_MAX: usize = 200;
+const VALUE_CHARS_MAX: usize = 1_000;
+/// The fields that [`packed`] has.
+const PACKED: [&str; 2] = ["http_route", "device_type"];
 /// SQL for the figure of some final values.
 pub(crate) const P75: &str = "percentile_cont(final, 0.75)";
 
@@ -86,9 +89,27 @@ pub(crate) fn finals(columns: &str, names: &[&str], times: &str, search: &str) -
         "SELECT * FROM (
            SELECT {columns}, vital_name AS name, vital_value AS final, {search} AS is_match,
              row_number() OVER (PARTITION BY vital_name, coalesce(span_id, id) ORDER BY timestamp DESC, vital_value DESC) AS age
-           FROM events WHERE event_type = 'vital' AND vital_name IN ({}) AND vital_value IS NOT NULL AND {times})
+           FROM {})
          WHERE age = 1 AND is_match",
+        reports(names, times)
+    )
+}
+
+fn reports(names: &[&str], times: &str) -> String {
+    format!(
+        "events WHERE event_type = 'vital' AND vital_name IN ({}) AND vital_value IS NOT NULL AND {times}",
         list(names.iter().copied())
+    )
+}
+
+/// SQL for the last reports as structs named `one`. Its states serve all requests without a search.
+pub(crate) fn packed(times: &str) -> String {
+    format!(
+        "SELECT unnest(finals) AS one FROM (SELECT _final_vitals(coalesce(span_id, id), {MICROS}, vital_value, vital_name, {}) AS finals FROM {})",
+        PACKED
+            .map(|field| format!("left({field}, {VALUE_CHARS_MAX})"))
+            .join(", "),
+        reports(&METRICS.map(|metric| metric.name), times)
     )
 }
 
@@ -102,20 +123,24 @@ impl Reader {
         step_ms: Option<u32>,
     ) -> Result<WebVitals, QueryError> {
         let value = by.map_or(Ok("NULL".to_owned()), search_field)?;
-        let at_ms = match step_ms {
-            Some(0) => {
-                return Err(QueryError::invalid(
-                    "step_ms",
-                    "0 is too small, the minimum is 1",
-                ));
-            }
-            Some(step_ms) => format!("{MICROS} / {step_ms}000 * {step_ms}"),
-            None => "CAST(NULL AS BIGINT)".to_owned(),
+        if step_ms == Some(0) {
+            return Err(QueryError::invalid(
+                "step_ms",
+                "0 is too small, the minimum is 1",
+            ));
+        }
+        let at_ms = |micros: &str| match step_ms {
+            Some(step_ms) => format!("{micros} / {step_ms}000 * {step_ms} AS at_ms"),
+            None => "CAST(NULL AS BIGINT) AS at_ms".to_owned(),
         };
+        let times = between(selection.from_us, selection.to_us);
         let finals = finals(
-            &format!("left(CAST({value} AS TEXT), 1000) AS value, {at_ms} AS at_ms"),
+            &format!(
+                "left(CAST({value} AS TEXT), {VALUE_CHARS_MAX}) AS value, {}",
+                at_ms(MICROS)
+            ),
             &METRICS.map(|metric| metric.name),
-            &between(selection.from_us, selection.to_us),
+            &times,
             &format!("({})", search_condition(&selection.search, &Labels::new())?),
         );
         let [good, poor] =
@@ -124,20 +149,36 @@ impl Reader {
                     .map(|metric| format!("WHEN '{}' THEN {:e}", metric.name, limit(metric)));
                 format!("CASE name {} END", branches.join(" "))
             });
-        let sql = format!(
+        let sql = |finals: &str| {
+            format!(
             "SELECT *, CASE WHEN p75 > {poor} THEN 'poor' WHEN p75 > {good} THEN 'needs-improvement' ELSE 'good' END AS rating,
                sum(samples) OVER (PARTITION BY value, at_ms) AS total
              FROM (SELECT value, at_ms, name, {P75} AS p75, count(*) AS samples, count(*) FILTER (WHERE final <= {good}) AS good,
                  count(*) FILTER (WHERE final > {poor}) AS poor FROM ({finals}) GROUP BY 1, 2, 3)
              ORDER BY total DESC, value, at_ms, name LIMIT {}",
             (GROUPS_MAX + 1) * METRICS.len()
-        );
+        )
+        };
+        let rows = if selection.has_search() || by.is_some_and(|field| !PACKED.contains(&field)) {
+            self.select(sql(&finals)).await?
+        } else {
+            let packed = format!(
+                "SELECT CAST({} AS TEXT) AS value, {}, CAST(get_field(one, 'name') AS TEXT) AS name, get_field(one, 'final') AS final FROM ({})",
+                by.map_or_else(
+                    || "NULL".to_owned(),
+                    |field| format!("get_field(one, '{field}')")
+                ),
+                at_ms("get_field(one, 'at_us')"),
+                packed(&times)
+            );
+            self.select_packed(sql(&packed), sql(&finals)).await?
+        };
         let mut groups = Vec::<Group>::new();
         for Row {
             value,
             at_ms,
             figures,
-        } in self.select(sql).await?
+        } in rows
         {
             match groups
                 .last_mut()

@@ -80,7 +80,7 @@ impl Service {
         );
         let statements = self
             .engine
-            .run_query(|_| async move { prepared::statements(end_us) })
+            .run_query(|engine| async move { prepared::statements(end_us, engine.placeholders()) })
             .await?;
         Ok(work
             .for_views(&tenants, &statements, end_us)

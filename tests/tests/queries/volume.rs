@@ -1,5 +1,6 @@
 //! A busy day at a small scale: slices and samples have a few hundred rows.
 
+mod ahead;
 mod kinds;
 mod samples;
 mod shop;

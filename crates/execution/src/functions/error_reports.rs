@@ -19,9 +19,9 @@ use xxhash_rust::xxh3::xxh3_64;
 /// The memory of a text besides its characters.
 const TEXT_BYTES: usize = 64;
 /// The offsets of an array have 31 bits.
-const PACKED_BYTES_MAX: usize = 1 << 30;
+pub(super) const PACKED_BYTES_MAX: usize = 1 << 30;
 /// The position of a null text.
-const ABSENT: u32 = u32::MAX;
+pub(super) const ABSENT: u32 = u32::MAX;
 
 /// One report.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -84,31 +84,51 @@ pub(super) fn function() -> AggregateUDF {
     )
 }
 
+/// Distinct texts, numbered in the order of their arrival.
 #[derive(Debug, Default)]
-struct Reports {
+pub(super) struct Texts {
     positions: HashMap<Box<str>, u32, RandomState>,
-    text_bytes: usize,
-    entries: Vec<Entry>,
+    pub(super) bytes: usize,
 }
 
-impl Reports {
-    fn position(&mut self, text: &str) -> u32 {
+impl Texts {
+    pub(super) fn position(&mut self, text: &str) -> u32 {
         if let Some(known) = self.positions.get(text) {
             return *known;
         }
         // So many texts exceed the limit of the result.
         let next = u32::try_from(self.positions.len()).unwrap_or(ABSENT);
-        self.text_bytes += TEXT_BYTES + text.len();
+        self.bytes += TEXT_BYTES + text.len();
         self.positions.insert(text.into(), next);
         next
     }
 
-    fn bytes(&self) -> usize {
-        self.text_bytes + size_of_val(&self.entries[..])
+    /// Adds the texts of another state, and returns the new position for each of its own.
+    pub(super) fn merge(&mut self, texts: Vec<&str>) -> impl Fn(u32) -> u32 + use<> {
+        let positions = Vec::from_iter(texts.into_iter().map(|text| self.position(text)));
+        move |at| positions.get(at as usize).copied().unwrap_or(ABSENT)
+    }
+
+    pub(super) fn in_order(&self) -> Vec<&str> {
+        let mut texts = vec![""; self.positions.len()];
+        (self.positions.iter()).for_each(|(text, at)| texts[*at as usize] = text);
+        texts
     }
 }
 
-fn text(texts: &StringArray, row: usize) -> Option<&str> {
+#[derive(Debug, Default)]
+struct Reports {
+    texts: Texts,
+    entries: Vec<Entry>,
+}
+
+impl Reports {
+    fn bytes(&self) -> usize {
+        self.texts.bytes + size_of_val(&self.entries[..])
+    }
+}
+
+pub(super) fn text(texts: &StringArray, row: usize) -> Option<&str> {
     texts.is_valid(row).then(|| texts.value(row))
 }
 
@@ -130,8 +150,8 @@ impl Accumulator for Reports {
                 span: hash(text(spans, row)),
                 start_us: starts.value(row),
                 end_us: ends.value(row),
-                message: text(messages, row).map_or(ABSENT, |message| self.position(message)),
-                description: self.position(&description),
+                message: text(messages, row).map_or(ABSENT, |message| self.texts.position(message)),
+                description: self.texts.position(&description),
             };
             self.entries.push(entry);
         }
@@ -141,8 +161,7 @@ impl Accumulator for Reports {
     fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
         for state in states[0].as_binary::<i32>().iter().flatten() {
             let (texts, entries) = unpack(state)?;
-            let positions = Vec::from_iter(texts.into_iter().map(|text| self.position(text)));
-            let moved = |at: u32| positions.get(at as usize).copied().unwrap_or(ABSENT);
+            let moved = self.texts.merge(texts);
             self.entries.extend(entries.into_iter().map(|entry| Entry {
                 message: moved(entry.message),
                 description: moved(entry.description),
@@ -162,10 +181,7 @@ impl Accumulator for Reports {
                 "the exceptions exceed {PACKED_BYTES_MAX} bytes"
             ));
         }
-        let mut texts = vec![""; self.positions.len()];
-        self.positions
-            .iter()
-            .for_each(|(text, at)| texts[*at as usize] = text);
+        let texts = self.texts.in_order();
         let packed = bincode::serialize(&(texts, &self.entries)).map_err(std::io::Error::other)?;
         Ok(ScalarValue::Binary(Some(packed)))
     }

@@ -1,7 +1,7 @@
 //! `_occurrences`, which joins packed [reports](super::error_reports) into failures and counts these.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
@@ -187,14 +187,22 @@ fn count<'a>(
         let Report { group, kind, .. } = described(entry).report;
         (entry.start_us, entry.id, group, kind)
     };
+    if options.wanted.is_some() {
+        let wanted = entries.iter().filter(|entry| described(entry).is_wanted);
+        let scopes: HashSet<_, RandomState> = wanted.map(|entry| entry.scope).collect();
+        entries.retain(|entry| scopes.contains(&entry.scope));
+    }
     // An event that was stored twice is one report.
     entries.sort_unstable_by(|a, b| {
         let rest = || (identity(a), b.end_us).cmp(&(identity(b), a.end_us));
         a.scope.cmp(&b.scope).then_with(rest)
     });
     entries.dedup_by(|a, b| a.scope == b.scope && identity(a) == identity(b));
-    let (mut counts, mut numbered, mut seen) =
-        (BTreeMap::<_, Count<'a>>::new(), Vec::new(), 0_usize);
+    let (mut counts, mut numbered, mut seen) = (
+        HashMap::<_, Count<'a>, RandomState>::default(),
+        Vec::new(),
+        0_usize,
+    );
     for scope in entries.chunk_by_mut(|a, b| a.scope == b.scope) {
         scope.sort_by_key(|entry| (entry.end_us, Reverse(entry.start_us), entry.id));
         let mut failures = Failures::default();
@@ -203,6 +211,10 @@ fn count<'a>(
             seen += 1;
             if seen.is_multiple_of(CHECKED_REPORTS) {
                 check_cancelled()?;
+            }
+            if scope.len() == 1 {
+                numbered.push((0, entry));
+                break;
             }
             let report = Report {
                 span: NonZeroU64::new(entry.span),
@@ -244,5 +256,5 @@ fn count<'a>(
                 .or_insert(one);
         }
     }
-    Ok(counts)
+    Ok(counts.into_iter().collect())
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use datafusion::common::tree_node::TreeNode as _;
+use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::common::{Result, not_impl_datafusion_err, not_impl_err};
 use datafusion::datasource::memory::MemorySourceConfig;
 use datafusion::execution::TaskContext;
@@ -157,7 +157,7 @@ impl Recipe {
             if expr.exists(|part| Ok(varies(part)))? {
                 return not_impl_err!("{expr} may vary");
             }
-            Ok(serialize_physical_expr(expr, &codec)?.encode_to_vec())
+            Ok(serialize_physical_expr(&without_aliases(expr)?, &codec)?.encode_to_vec())
         };
         let of_all = |all: &[Expr]| all.iter().map(of_expr).collect::<Result<Vec<_>>>();
         let of_columns = |all: &ProjectionExprs| of_all(&Vec::from_iter(all.expr_iter()));
@@ -247,6 +247,19 @@ impl Recipe {
             mode, groups, calls, filters, input, schema,
         )?))
     }
+}
+
+/// The optimizer numbers its aliases through the whole statement. Their positions identify them too.
+fn without_aliases(expr: &Expr) -> Result<Expr> {
+    let nameless = Arc::clone(expr).transform_up(|part| {
+        Ok(match part.downcast_ref::<ColumnExpr>() {
+            Some(column) if column.name().starts_with("__") => {
+                Transformed::yes(Arc::new(ColumnExpr::new("", column.index())) as Expr)
+            }
+            _ => Transformed::no(part),
+        })
+    });
+    Ok(nameless?.data)
 }
 
 fn is_service(expr: &Expr) -> bool {

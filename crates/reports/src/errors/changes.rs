@@ -27,7 +27,7 @@ impl Reader {
         wanted: ErrorChange,
         known: &KnownErrors,
     ) -> Result<Vec<Sample>, QueryError> {
-        let sql = Statements::new(selection, marks)?;
+        let sql = Statements::new(selection, marks, self.engine.placeholders())?;
         let rows = self.error_rows(&sql, None, 2 * GROUPS_MAX).await?;
         let is_unknown = |row: &&Row| !row.names().any(|name| known.0.lock().contains(name));
         let mut unknown = Vec::from_iter(rows.iter().filter(is_unknown).flat_map(Row::names));

@@ -32,6 +32,15 @@ pub(super) const CONTEXT: [&str; 7] = [
     "device_type",
 ];
 
+/// The fields whose frequent values describe a group, and the values of each.
+const PLACES: [&str; 4] = [
+    "http_route",
+    "browser_name",
+    "service_version",
+    "resource_ns",
+];
+const PLACES_MAX: usize = 3;
+
 /// Whether any event of an exception's trace may meet a term.
 fn is_of_trace(term: &SearchTerm) -> bool {
     let is_named = |field: &String| {
@@ -100,8 +109,10 @@ pub(crate) fn occurrences(
     let read = String::from_iter(
         carried
             .iter()
-            .map(|value| format!(", CAST({value} AS TEXT)")),
+            .enumerate()
+            .map(|(at, value)| format!(", CAST({value} AS TEXT) AS key{at}")),
     );
+    let named = String::from_iter((0..carried.len()).map(|at| format!(", key{at}")));
     let keys =
         (0..carried.len()).map(|at| format!(", array_element(description, {}) AS key{at}", at + 5));
     let grouping = match packing {
@@ -110,7 +121,8 @@ pub(crate) fn occurrences(
     };
     let packed = conditions.iter().map(|condition| {
         format!(
-            "SELECT _error_reports(scope, id, reporter, span_id, start_us, start_us + duration_us, message, description) AS reports
+            "SELECT _error_reports(scope, id, reporter, span_id, start_us, start_us + duration_us, message,
+               make_array(error_fingerprint, span_kind, culprit, precedence{named})) AS reports
              FROM (SELECT concat(coalesce(trace_id, id), ' ', service_name) AS scope, id, span_id, {MICROS} AS start_us,
                CASE WHEN span_kind IN ('server', 'consumer') THEN '' WHEN event_type = 'trace' THEN coalesce(parent_id, id)
                  WHEN event_source = 'sentry' THEN event_name
@@ -118,10 +130,10 @@ pub(crate) fn occurrences(
                CASE WHEN duration_ms IS NULL AND event_type = 'trace' THEN {REPORT_GAP_US}
                  ELSE TRY_CAST(least(greatest(duration_ms, 0), 1e12) * 1000 AS BIGINT) END AS duration_us,
                left({}, 300) AS message,
-               make_array(error_fingerprint, span_kind, left(exception_culprit(error_stack), 300),
-                 CAST(CASE WHEN json_get(attributes, 'error.fingerprint') IS NOT NULL THEN 4 ELSE 0 END
+               error_fingerprint, span_kind, left(exception_culprit(error_stack), 300) AS culprit,
+               CAST(CASE WHEN json_get(attributes, 'error.fingerprint') IS NOT NULL THEN 4 ELSE 0 END
                    + CASE WHEN error_stack IS NOT NULL THEN 2 ELSE 0 END
-                   + CASE WHEN event_type <> 'trace' THEN 1 ELSE 0 END AS TEXT){read}) AS description
+                   + CASE WHEN event_type <> 'trace' THEN 1 ELSE 0 END AS TEXT) AS precedence{read}
              FROM events WHERE {condition}){grouping}",
             message()
         )
@@ -186,33 +198,45 @@ fn group_of(marks: &Marks) -> String {
 pub(super) struct Extent {
     pub(super) from_us: i64,
     pub(super) to_us: i64,
-    /// Whether each names its user, so that no trace is needed.
-    pub(super) names_users: bool,
+    /// Whether any names only an anonymous id.
+    pub(super) has_visitors: bool,
+    /// Whether any names no person.
+    pub(super) has_unnamed: bool,
 }
 
-/// The condition that `actor_id` is certainly no placeholder, and therefore the person.
-fn names_user(placeholders: &Placeholders) -> String {
-    let bare = r#"btrim(actor_id, '"'' ')"#;
-    let listed = String::from_iter(
-        placeholders
-            .ids()
-            .iter()
-            .map(|id| format!(", lower({})", literal(id))),
-    );
-    format!("((btrim({bare}, '0-') <> '' AND lower({bare}) NOT IN (''{listed})) IS TRUE)")
+/// The conditions that an event names a user, and an anonymous id.
+fn naming(placeholders: &Placeholders) -> [String; 2] {
+    let list = literal(&json!(placeholders.ids()).to_string());
+    ["actor_id", "anonymous_id"].map(|id| format!("_names_person({id}, {list})"))
+}
+
+/// SQL for the `error_fingerprint` and the `trace` of the exceptions that name no person. `CASE` keeps
+/// conditions and the keys of joins out of the scan, so that its cached states serve every request.
+pub(crate) fn unnamed(placeholders: &Placeholders, times: &str) -> String {
+    let [user, visitor] = naming(placeholders);
+    format!(
+        "SELECT CASE WHEN n > 0 THEN own END AS error_fingerprint, CASE WHEN n > 0 AND own IS NOT NULL THEN trace_id END AS trace
+         FROM (SELECT error_fingerprint AS own, trace_id, count(*) AS n FROM events
+           WHERE {times} AND {MAY_BE_EXCEPTION} AND NOT {user} AND NOT {visitor} GROUP BY 1, 2)"
+    )
 }
 
 /// The statements of one request.
 pub(super) struct Statements<'a> {
     pub(super) selection: &'a Selection,
     pub(super) marks: &'a Marks,
+    placeholders: &'a Placeholders,
     selected: String,
     /// The same events, by [`disjoint`].
     parts: Vec<String>,
 }
 
 impl<'a> Statements<'a> {
-    pub(super) fn new(selection: &'a Selection, marks: &'a Marks) -> Result<Self, QueryError> {
+    pub(super) fn new(
+        selection: &'a Selection,
+        marks: &'a Marks,
+        placeholders: &'a Placeholders,
+    ) -> Result<Self, QueryError> {
         let Selection { from_us, to_us, .. } = *selection;
         let terms = search_terms(&selection.search, &Labels::new())?;
         let times = whole::around(from_us, to_us);
@@ -220,6 +244,7 @@ impl<'a> Statements<'a> {
         Ok(Self {
             selection,
             marks,
+            placeholders,
             selected: in_range(condition(&terms, &times)),
             parts: disjoint(terms, &times).into_iter().map(in_range).collect(),
         })
@@ -280,8 +305,26 @@ impl<'a> Statements<'a> {
         )
     }
 
-    /// The `min` or `max` of each group's times in a range, whatever the search. `CASE` keeps the list of
-    /// groups out of the scan and both times in it, so that its cached states serve every request.
+    fn range(&self) -> String {
+        between(self.selection.from_us, self.selection.to_us)
+    }
+
+    /// The times of some groups by what their events name, whatever the search. `CASE` keeps the list of
+    /// groups out of the scan and all columns in it, so that its cached states serve every request.
+    fn times(&self, groups: &[&str], range: &str) -> String {
+        let [user, visitor] = naming(self.placeholders);
+        format!(
+            "SELECT * FROM (SELECT {} AS fingerprint, named, min_us, max_us FROM (
+               SELECT error_fingerprint, CASE WHEN {user} THEN 'user' WHEN {visitor} THEN 'visitor' ELSE 'none' END AS named,
+                 CAST(min(timestamp) AS BIGINT) AS min_us, CAST(max(timestamp) AS BIGINT) AS max_us
+               FROM events WHERE {range} AND {MAY_BE_EXCEPTION} GROUP BY 1, 2))
+             WHERE CASE WHEN min_us <= max_us AND named <> '' THEN fingerprint IN ({}) END",
+            group_of(self.marks),
+            list(groups.iter().copied())
+        )
+    }
+
+    /// The `min` or `max` of each group's times in a range, whatever the search.
     pub(super) fn extreme(
         &self,
         aggregate: &str,
@@ -290,69 +333,101 @@ impl<'a> Statements<'a> {
         to_us: i64,
     ) -> String {
         format!(
-            "SELECT fingerprint, {aggregate}({aggregate}_us) AS value FROM (
-               SELECT {} AS fingerprint, min_us, max_us FROM (
-                 SELECT error_fingerprint, CAST(min(timestamp) AS BIGINT) AS min_us, CAST(max(timestamp) AS BIGINT) AS max_us
-                 FROM events WHERE {} AND {MAY_BE_EXCEPTION} GROUP BY 1))
-             WHERE CASE WHEN min_us <= max_us THEN fingerprint IN ({}) END GROUP BY 1",
-            group_of(self.marks),
-            between(from_us, to_us),
-            list(groups.iter().copied())
-        )
-    }
-
-    /// The times of each actor of some groups, whatever the search. `CASE` is there as in [`Self::extreme`].
-    pub(super) fn actors(&self, groups: &[&str], condition: &str) -> String {
-        format!(
-            "SELECT * FROM (SELECT {} AS fingerprint, actor_id, min_us, max_us FROM (
-               SELECT error_fingerprint, actor_id, CAST(min(timestamp) AS BIGINT) AS min_us, CAST(max(timestamp) AS BIGINT) AS max_us
-               FROM events WHERE {} AND {MAY_BE_EXCEPTION} GROUP BY 1, 2))
-             WHERE CASE WHEN min_us <= max_us THEN fingerprint IN ({}) AND {condition} END",
-            group_of(self.marks),
-            between(self.selection.from_us, self.selection.to_us),
-            list(groups.iter().copied())
+            "SELECT fingerprint, {aggregate}({aggregate}_us) AS value FROM ({}) GROUP BY 1",
+            self.times(groups, &between(from_us, to_us))
         )
     }
 
     /// The [`Extent`] of some groups.
-    pub(super) fn extent(&self, groups: &[&str], placeholders: &Placeholders) -> String {
+    pub(super) fn extent(&self, groups: &[&str]) -> String {
         format!(
-            "SELECT min(min_us) AS from_us, max(max_us) AS to_us, bool_and({}) AS names_users FROM ({}) HAVING count(*) > 0",
-            names_user(placeholders),
-            self.actors(groups, "true")
+            "SELECT min(min_us) AS from_us, max(max_us) AS to_us, bool_or(named = 'visitor') AS has_visitors,
+               bool_or(named = 'none') AS has_unnamed FROM ({}) HAVING count(*) > 0",
+            self.times(groups, &self.range())
         )
     }
 
-    /// SQL for each group's persons, who are named by the exception or else by another event of its trace.
-    pub(super) fn affected(
-        &self,
-        groups: &[&str],
-        names_users: bool,
-        placeholders: &Placeholders,
-    ) -> String {
-        let (mut all, mut sought) = (Vec::new(), self.of_groups(groups));
-        if !self.selection.has_search() {
-            let is_named = names_user(placeholders);
-            all.push(format!(
-                "SELECT fingerprint, actor_id AS who FROM ({})",
-                self.actors(groups, &is_named)
-            ));
-            sought = format!("{sought} AND NOT {is_named}");
-        }
-        if all.is_empty() || !names_users {
-            all.extend(self.parts.iter().map(|part| {
-                format!(
-                    "SELECT fingerprint, coalesce(own, other) AS who FROM (
-                       SELECT DISTINCT {} AS fingerprint, trace_id, person_id AS own FROM events WHERE {part} AND {sought}) AS reports
-                     LEFT JOIN (SELECT trace_id, person_id AS other FROM events
-                       WHERE {} AND trace_id IS NOT NULL AND (actor_id IS NOT NULL OR anonymous_id IS NOT NULL)) AS known
-                     ON reports.trace_id = known.trace_id",
-                    group_of(self.marks),
-                    between(self.selection.from_us, self.selection.to_us)
-                )
-            }));
-        }
-        all.join(" UNION ALL ")
+    /// The events `n` of some groups for each value of `columns`, whatever the search. `CASE` is there as in [`Self::times`].
+    fn counts(&self, groups: &[&str], columns: &str, condition: &str) -> String {
+        format!(
+            "SELECT * FROM (SELECT {} AS fingerprint, {columns}, n FROM (SELECT error_fingerprint, {columns}, count(*) AS n
+               FROM events WHERE {} AND {MAY_BE_EXCEPTION} AND {condition} GROUP BY 1, {columns}))
+             WHERE CASE WHEN n > 0 THEN fingerprint IN ({}) END",
+            group_of(self.marks),
+            self.range(),
+            list(groups.iter().copied())
+        )
+    }
+
+    /// The most frequent values of each of [`PLACES`] among the events of a group.
+    pub(super) fn places(&self, group: &str) -> String {
+        let columns = PLACES.join(", ");
+        format!(
+            "SELECT * FROM (
+               SELECT field, value, CAST(n AS DOUBLE) / max(n) OVER () AS share,
+                 row_number() OVER (PARTITION BY field ORDER BY n DESC, value) AS place
+               FROM (SELECT CASE {} END AS field, coalesce({columns}) AS value, sum(n) AS n
+                 FROM ({}) GROUP BY GROUPING SETS ((), ({}))))
+             WHERE place <= {PLACES_MAX} AND value IS NOT NULL ORDER BY field, place",
+            PLACES
+                .map(|field| format!("WHEN {field} IS NOT NULL THEN '{field}'"))
+                .join(" "),
+            self.counts(&[group], &columns, "true"),
+            PLACES.join("), (")
+        )
+    }
+
+    /// The users that the exceptions of some groups name, whatever the search.
+    pub(super) fn users(&self, groups: &[&str]) -> String {
+        let [user, _] = naming(self.placeholders);
+        format!(
+            "SELECT fingerprint, actor_id AS who FROM ({})",
+            self.counts(groups, "actor_id", &user)
+        )
+    }
+
+    /// The persons of those that name only an anonymous id.
+    pub(super) fn visitors(&self, groups: &[&str]) -> String {
+        let [user, _] = naming(self.placeholders);
+        format!(
+            "SELECT {} AS fingerprint, person_id AS who FROM events WHERE {} AND anonymous_id IS NOT NULL AND NOT {user} AND {}",
+            group_of(self.marks),
+            self.selected,
+            self.of_groups(groups)
+        )
+    }
+
+    /// The traces of those that name no person, whatever the search.
+    pub(super) fn unnamed(&self, groups: &[&str]) -> String {
+        format!(
+            "SELECT * FROM (SELECT {} AS fingerprint, trace FROM ({})) WHERE trace IS NOT NULL AND fingerprint IN ({})",
+            group_of(self.marks),
+            unnamed(self.placeholders, &self.range()),
+            list(groups.iter().copied())
+        )
+    }
+
+    /// SQL that joins a column `trace` with the persons `other` of its events that meet a condition.
+    pub(super) fn join_persons(&self, condition: &str) -> String {
+        format!(
+            "JOIN (SELECT trace_id, person_id AS other FROM events WHERE {} AND {condition}
+               AND trace_id IS NOT NULL AND (actor_id IS NOT NULL OR anonymous_id IS NOT NULL)) AS known ON trace = trace_id",
+            self.range()
+        )
+    }
+
+    /// Each group's persons within the search, who are named by the exception or else by another event of its trace.
+    pub(super) fn affected(&self, groups: &[&str]) -> String {
+        let all = self.parts.iter().map(|part| {
+            format!(
+                "SELECT fingerprint, coalesce(own, other) AS who FROM (
+                   SELECT DISTINCT {} AS fingerprint, trace_id AS trace, person_id AS own FROM events WHERE {part} AND {}) AS reports LEFT {}",
+                group_of(self.marks),
+                self.of_groups(groups),
+                self.join_persons("true")
+            )
+        });
+        Vec::from_iter(all).join(" UNION ALL ")
     }
 
     /// The newest events of a group.

@@ -1,5 +1,7 @@
 //! The states of the built-in views, and the report of errors over them.
 
+mod details;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,7 +11,7 @@ use watershed_lake::{CompactionLimits, DeleteFilter};
 use watershed_query::{Engine, Limits, Listing, Optimization, SpillSettings, WorkAhead};
 use watershed_reports::errors::Marks;
 use watershed_reports::{Reader, Selection, prepared, time};
-use watershed_schema::{BatchBuilder, Column, DAY_US, Epoch, TenantId};
+use watershed_schema::{BatchBuilder, Column, DAY_US, Epoch, Placeholders, TenantId};
 
 use super::cold::{Cold, HOUR_US, LIMITS, SHARD, disk_cache, open_with, trace};
 use super::hot::Hot;
@@ -30,6 +32,10 @@ struct Shop {
 
 impl Shop {
     async fn new() -> Self {
+        Self::of(add_trace).await
+    }
+
+    async fn of(add: fn(&mut BatchBuilder, &str, i64)) -> Self {
         let mut shop = Self {
             cold: Cold::new().await,
             hot: Arc::default(),
@@ -37,7 +43,7 @@ impl Shop {
         shop.restart().await;
         for tenant in tenants() {
             let mut batch = BatchBuilder::new(tenant.clone(), 0);
-            (0..HOURS * TRACES).for_each(|n| add_trace(&mut batch, tenant.as_str(), n));
+            (0..HOURS * TRACES).for_each(|n| add(&mut batch, tenant.as_str(), n));
             shop.hot
                 .push(SHARD, Arc::new(batch.finish().expect("rows")));
             shop.hot
@@ -67,7 +73,7 @@ impl Shop {
 
     async fn prepare(&mut self, end_us: i64) {
         let mut work = WorkAhead::new(&self.restart().await, Duration::ZERO);
-        let statements = prepared::statements(end_us).expect("valid");
+        let statements = prepared::statements(end_us, &Placeholders::default()).expect("valid");
         let rounds = async {
             while !work
                 .for_views(&tenants(), &statements, end_us)
@@ -78,6 +84,22 @@ impl Shop {
         tokio::time::timeout(LIMITS.deadline, rounds)
             .await
             .expect("ends");
+    }
+
+    async fn erase(&mut self, user: &str) {
+        let filter = DeleteFilter::Tenant {
+            ns: "default".to_owned(),
+            rows: Some(user.to_owned()).into(),
+        };
+        let (lake, limits) = (&self.cold.lake, CompactionLimits::default());
+        while lake
+            .delete(&filter, &limits, Epoch(1))
+            .await
+            .expect("erases")
+            .is_some()
+        {}
+        lake.prune_disk_cache().await.expect("erases");
+        self.prepare(END_US).await;
     }
 
     fn states(&self) -> Vec<String> {
@@ -210,19 +232,7 @@ async fn prepared_states_stay_with_their_tenant_and_are_erased() {
 
     let has = |shop: &Shop, text| shop.states().iter().any(|state| state.contains(text));
     assert!(has(&shop, "default row 850 "));
-    let filter = DeleteFilter::Tenant {
-        ns: "default".to_owned(),
-        rows: Some("u850".to_owned()).into(),
-    };
-    let (lake, limits) = (&shop.cold.lake, CompactionLimits::default());
-    while lake
-        .delete(&filter, &limits, Epoch(1))
-        .await
-        .unwrap()
-        .is_some()
-    {}
-    lake.prune_disk_cache().await.unwrap();
-    shop.prepare(END_US).await;
+    shop.erase("u850").await;
     assert!(!has(&shop, "default row 850 ") && has(&shop, "other row 850 "));
     assert_eq!(
         groups(&reader(&shop.restart().await), &all, &none).await[1]["count"],

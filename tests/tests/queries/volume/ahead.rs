@@ -1,0 +1,44 @@
+//! Failures of the work ahead.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::shop::{FLUSHING, Shop, Visit};
+
+#[tokio::test]
+async fn unreadable_file_counts_as_failed_rounds_until_it_is_back() {
+    let shop = Shop::new(4_096, &[FLUSHING]);
+    shop.store_settled(shop.visits(0..1).iter().flat_map(Visit::events).collect())
+        .await;
+    let (_, listed) = shop.server.cli(&["lake", "files", "--json"]);
+    let listed: Value = serde_json::from_slice(&listed.stdout).unwrap();
+    let path = listed["files"][0]["path"]
+        .as_str()
+        .unwrap()
+        .trim_start_matches("file://");
+    let intact = std::fs::read(path).unwrap();
+    std::fs::write(path, vec![0; intact.len()]).unwrap();
+    let shop = shop.restart(&["lake.prepared_events=100", "lake.state_interval=1s"]);
+    let failures = || shop.server.metric("watershed_views_failures_total");
+    let prepared_s = || {
+        shop.server
+            .metric("watershed_views_prepared_timestamp_seconds")
+    };
+    // This work pauses most of the time, so it may take as long as the test.
+    let mut pace = tokio::time::interval(Duration::from_millis(500));
+    while failures() < 1.0 {
+        assert!(prepared_s() < 1.0, "a round has succeeded");
+        pace.tick().await;
+    }
+    std::fs::write(path, intact).unwrap();
+    let mut counts = Vec::new();
+    for _ in 0..2 {
+        let last_s = prepared_s();
+        while prepared_s() <= last_s {
+            pace.tick().await;
+        }
+        counts.push(failures());
+    }
+    assert!(counts[1] <= counts[0], "a successful round has counted");
+}
