@@ -14,6 +14,13 @@ pub type Label = (Arc<str>, Arc<str>);
 pub struct Labels(Arc<[Label]>);
 
 impl Labels {
+    /// Takes labels in the order of [`Self::iter`], with distinct names and without empty values.
+    pub fn of_sorted(labels: impl Iterator<Item = Label>) -> Self {
+        let labels = Self(labels.collect());
+        debug_assert_eq!(labels, labels.iter().cloned().collect::<Self>());
+        labels
+    }
+
     /// The value of a label; empty if there is none.
     #[must_use]
     pub fn get(&self, name: &str) -> &str {
@@ -55,9 +62,11 @@ impl<N: Into<Arc<str>>, V: Into<Arc<str>>> FromIterator<(N, V)> for Labels {
     fn from_iter<I: IntoIterator<Item = (N, V)>>(labels: I) -> Self {
         let labels = labels.into_iter();
         let mut labels: Vec<Label> = labels.map(|(n, v)| (n.into(), v.into())).collect();
-        labels.reverse();
-        labels.sort_by(|a, b| a.0.cmp(&b.0));
-        labels.dedup_by(|a, b| a.0 == b.0);
+        if !labels.is_sorted_by(|a, b| a.0 < b.0) {
+            labels.reverse();
+            labels.sort_by(|a, b| a.0.cmp(&b.0));
+            labels.dedup_by(|a, b| a.0 == b.0);
+        }
         labels.retain(|(_, value)| !value.is_empty());
         Self(labels.into())
     }

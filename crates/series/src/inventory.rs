@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use foldhash::fast::RandomState;
 use serde::{Deserialize, Serialize};
-use watershed_promql::{Label, Labels, Matcher, NAME};
+use watershed_promql::{Labels, Matcher, NAME};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::metric::{BUCKET, COUNT, SUM};
@@ -125,24 +125,27 @@ pub struct Cardinality {
 struct Values {
     hashes: HashSet<u64, RandomState>,
     bytes: usize,
-    series: HashMap<Box<str>, usize>,
+    series: HashMap<Box<str>, usize, RandomState>,
 }
 
 /// Counts series by their hashes, so that it takes far less memory than they do.
 #[derive(Debug, Default)]
 pub struct Census {
     series: HashSet<u64, RandomState>,
-    labels: HashMap<Box<str>, Values>,
+    labels: HashMap<Box<str>, Values, RandomState>,
     bytes: usize,
 }
 
 /// The hash of a series is the sum of those of its labels, so the shared ones are hashed once.
-fn label_hash((name, value): &Label) -> u64 {
+fn label_hash((name, value): (&str, &str)) -> u64 {
     xxh3_64_with_seed(value.as_bytes(), xxh3_64(name.as_bytes()))
 }
 
 fn labels_hash(labels: &Labels) -> u64 {
-    labels.iter().map(label_hash).fold(0, u64::wrapping_add)
+    labels
+        .iter()
+        .map(|(name, value)| label_hash((name, value)))
+        .fold(0, u64::wrapping_add)
 }
 
 impl Census {
@@ -150,7 +153,9 @@ impl Census {
     pub fn add(&mut self, labels: &Labels) {
         if self.series.insert(labels_hash(labels)) {
             self.bytes += HASH_BYTES;
-            labels.iter().for_each(|label| self.count(label, 1));
+            labels
+                .iter()
+                .for_each(|(name, value)| self.count((name, value), 1));
         }
     }
 
@@ -165,10 +170,10 @@ impl Census {
         matchers: &[Matcher],
         mut allow: impl FnMut(usize) -> Result<(), E>,
     ) -> Result<(), E> {
-        let hashes = Vec::from_iter(index.labels().iter().map(label_hash));
+        let hashes = Vec::from_iter(index.labels().map(label_hash));
         let (mut counts, mut allowed) = (vec![0; hashes.len()], self.bytes);
-        series.sort_by_key(|at| index.kind(*at).0);
-        for alike in series.chunk_by(|a, b| index.kind(*a).0 == index.kind(*b).0) {
+        series.sort_by_key(|at| index.kind_number(*at));
+        for alike in series.chunk_by(|a, b| index.kind_number(*a) == index.kind_number(*b)) {
             let hash_of = |at: &usize| {
                 index
                     .positions(*at)
@@ -177,43 +182,47 @@ impl Census {
             };
             let mut each = Vec::from_iter(alike.iter().map(|at| (hash_of(at), 0)));
             // A name, with a bound or a quantile.
-            for name in index.kind(alike[0]).1.series(matchers) {
+            for name in index.kind(alike[0]).series(matchers) {
                 let (name_hash, before) = (labels_hash(&name), self.series.len());
                 for (hash, new) in &mut each {
                     *new += usize::from(self.series.insert(hash.wrapping_add(name_hash)));
                 }
                 let new = self.series.len() - before;
                 self.bytes += new * HASH_BYTES;
-                name.iter().for_each(|label| self.count(label, new));
+                name.iter()
+                    .for_each(|(name, value)| self.count((name, value), new));
                 allow(self.bytes - std::mem::replace(&mut allowed, self.bytes))?;
             }
-            for (at, (_, new)) in alike.iter().zip(each) {
+            for (at, (_, new)) in alike.iter().zip(each).filter(|(_, (_, new))| *new > 0) {
                 index.positions(*at).for_each(|label| counts[label] += new);
             }
         }
-        for (label, new) in index.labels().iter().zip(counts) {
+        for (label, new) in index.labels().zip(counts) {
             self.count(label, new);
         }
         allow(self.bytes - allowed)
     }
 
     /// Adds `new` series to those of a label.
-    fn count(&mut self, (name, value): &Label, new: usize) {
-        if new > 0 && !self.labels.contains_key(&**name) {
-            self.bytes += size_of::<Values>() + ENTRY_BYTES + name.len();
-            self.labels.insert((**name).into(), Values::default());
+    fn count(&mut self, (name, value): (&str, &str), new: usize) {
+        if new == 0 {
+            return;
         }
-        let Some(values) = self.labels.get_mut(&**name).filter(|_| new > 0) else {
+        if !self.labels.contains_key(name) {
+            self.bytes += size_of::<Values>() + ENTRY_BYTES + name.len();
+            self.labels.insert(name.into(), Values::default());
+        }
+        let Some(values) = self.labels.get_mut(name) else {
             return;
         };
-        if let Some(series) = values.series.get_mut(&**value) {
+        if let Some(series) = values.series.get_mut(value) {
             *series += new;
         } else if values.hashes.insert(xxh3_64(value.as_bytes())) {
             values.bytes += value.len();
             self.bytes += HASH_BYTES;
-            if **name == *NAME || values.series.len() < PAIRS_MAX {
+            if name == NAME || values.series.len() < PAIRS_MAX {
                 self.bytes += ENTRY_BYTES + value.len();
-                values.series.insert((**value).into(), new);
+                values.series.insert(value.into(), new);
             }
         }
     }

@@ -71,7 +71,9 @@ impl Merger {
             }
             let position = self.positions.entry(series.labels.clone());
             let position = *position.or_insert(self.series.len());
-            self.series.resize_with(self.positions.len(), Vec::new);
+            // Most series have one piece.
+            self.series
+                .resize_with(self.positions.len(), || Vec::with_capacity(1));
             self.series[position].push(Piece {
                 series,
                 origin: origin.clone(),
@@ -94,12 +96,12 @@ impl Merger {
         }
     }
 
-    /// The series, ordered by their labels, and the warnings.
+    /// The series and the warnings.
     #[must_use]
     pub fn finish(mut self) -> (Vec<Series>, BTreeSet<String>) {
+        self.positions = HashMap::default();
         let pieces = std::mem::take(&mut self.series).into_iter();
-        let mut series = Vec::from_iter(pieces.map(|pieces| self.join(pieces)));
-        series.sort_unstable_by(|a, b| a.labels.cmp(&b.labels));
+        let series = Vec::from_iter(pieces.map(|pieces| self.join(pieces)));
         (series, self.warnings)
     }
 

@@ -196,7 +196,7 @@ impl Points {
         merger.count_unreadable(&stored.family, self.unreadable);
         let stale = Samples {
             values: vec![f64::from_bits(STALE_BITS); self.stale.len()],
-            times: self.stale.into(),
+            times: shared(self.stale),
         };
         let mut origin = Origin {
             sender: stored.sender,
@@ -206,7 +206,7 @@ impl Points {
             is_of_sdk: stored.is_of_sdk,
             is_verbatim: stored.metric.is_verbatim,
             started_us: self.started_us,
-            starts_ms: self.starts_ms.into(),
+            starts_ms: shared(self.starts_ms),
         };
         let mut add = |(suffix, part): (&str, Option<f64>), floats, histograms| {
             if let Some(labels) = stored.select(suffix, part, matchers) {
@@ -243,9 +243,18 @@ impl Points {
     }
 }
 
+/// An empty list needs no allocation.
+fn shared<T>(list: Vec<T>) -> Arc<[T]> {
+    if list.is_empty() {
+        Arc::default()
+    } else {
+        list.into()
+    }
+}
+
 fn samples<T>((times, values): (Vec<i64>, Vec<T>)) -> Samples<T> {
     Samples {
-        times: times.into(),
+        times: shared(times),
         values,
     }
 }

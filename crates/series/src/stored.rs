@@ -247,15 +247,8 @@ impl Stored {
             _ => format!("{}{suffix}", self.family).into(),
         };
         let part = label.map(|label| (label.into(), value.into()));
-        Some(
-            (self
-                .labels
-                .iter()
-                .cloned()
-                .chain(part)
-                .chain([(NAME.into(), name)]))
-            .collect(),
-        )
+        let others = self.labels.iter().cloned().chain(part);
+        Some([(NAME.into(), name)].into_iter().chain(others).collect())
     }
 
     /// The labels of its series that the matchers select. They must pass [`Self::may_match`].

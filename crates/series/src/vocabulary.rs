@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use watershed_promql::{Matcher, NAME};
 
 use crate::names;
+use crate::packed::PackedTexts;
 
 /// The memory of a name or a value, besides its text.
 const ENTRY_BYTES: usize = 64;
@@ -14,13 +15,19 @@ const VALUES_MAX: usize = 4_096;
 const BYTES_MAX: usize = 2 << 20;
 
 /// The names of labels, each with its values unless they are too many.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub struct Vocabulary {
+    labels: BTreeMap<String, Option<PackedTexts>>,
+}
+
+/// Collects the labels of a [`Vocabulary`].
+#[derive(Debug, Default)]
+pub struct VocabularyBuilder {
     labels: BTreeMap<String, Option<BTreeSet<String>>>,
     bytes: usize,
 }
 
-impl Vocabulary {
+impl VocabularyBuilder {
     /// Adds a label of a series.
     pub fn add(&mut self, name: &str, value: &str) {
         let Some(known) = self.labels.get_mut(name) else {
@@ -45,11 +52,34 @@ impl Vocabulary {
         self.bytes
     }
 
+    /// The labels that were added.
+    #[must_use]
+    pub fn finish(self) -> Vocabulary {
+        let packed = |values: BTreeSet<String>| PackedTexts::of(values.iter().map(String::as_str));
+        let labels = self.labels.into_iter();
+        Vocabulary {
+            labels: labels
+                .map(|(name, values)| (name, values.map(packed)))
+                .collect(),
+        }
+    }
+}
+
+impl Vocabulary {
+    /// The memory that it takes.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        let names = self.labels.keys().map(|name| 4 * ENTRY_BYTES + name.len());
+        names
+            .chain(self.labels.values().flatten().map(PackedTexts::bytes))
+            .sum()
+    }
+
     /// The values of a label, or without one the names of labels. `None` if the values were too many.
     #[must_use]
-    pub fn words(&self, label: Option<&str>) -> Option<Vec<&String>> {
+    pub fn words(&self, label: Option<&str>) -> Option<Vec<&str>> {
         Some(match label.map(|name| self.labels.get(name)) {
-            None => self.labels.keys().collect(),
+            None => self.labels.keys().map(String::as_str).collect(),
             Some(None) => Vec::new(),
             Some(Some(values)) => values.as_ref()?.iter().collect(),
         })
@@ -70,10 +100,15 @@ impl Vocabulary {
     pub fn may_match(&self, matcher: &Matcher) -> bool {
         let has = |name: &str, value: &str| {
             let known = self.labels.get(name);
-            known.is_some_and(|values| values.as_ref().is_none_or(|all| all.contains(value)))
+            known.is_some_and(|values| {
+                values
+                    .as_ref()
+                    .is_none_or(|all| all.iter().any(|one| one == value))
+            })
         };
         let name = matcher.name();
-        Self::required(matcher)
-            .is_none_or(|value| has(name, value) || has(&names::label(name), value))
+        Self::required(matcher).is_none_or(|value| {
+            has(name, value) || names::label(name) != name && has(&names::label(name), value)
+        })
     }
 }

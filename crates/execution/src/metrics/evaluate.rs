@@ -175,9 +175,10 @@ pub fn exemplars(reader: Arc<Reader>, request: PromQuery) -> Pending<Exemplars> 
                     memory.size(),
                 );
                 for (wanted, rows) in pieces {
+                    let stored = wanted.stored();
                     for row in rows.clone() {
                         let point = (times.value(row).div_euclid(1000), data.text(row));
-                        bytes += (wanted.series.value).add_exemplars(
+                        bytes += stored.add_exemplars(
                             point,
                             &selector.matchers,
                             &(start_ms..=end_ms),

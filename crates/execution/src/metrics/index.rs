@@ -8,12 +8,12 @@ use arrow::datatypes::{Float64Type, Int64Type, TimestampMicrosecondType};
 use datafusion::execution::memory_pool::MemoryReservation;
 use futures::TryStreamExt as _;
 use watershed_schema::Column;
-use watershed_series::{Describer, LabelIndex, SeriesColumns, is_stale};
+use watershed_series::{Describer, LabelIndexBuilder, SeriesColumns, is_stale};
 use xxhash_rust::xxh3::{xxh3_128, xxh3_128_with_seed};
 
 use super::columns::{Texts, numbers, times, value};
 use super::groups::{NAME_COLUMNS, metric_end};
-use super::part::{Known, Members, Part, Run, seconds};
+use super::part::{Known, Members, Part, Run, Runs, seconds};
 use super::reader::Reader;
 use super::source::{Source, add_rows};
 use crate::QueryError;
@@ -126,26 +126,47 @@ impl Reader {
             return Ok(cached(key, part));
         }
         let _turn = self.builds.acquire().await;
-        let (held, mut parts, mut size) = (self.hold("the series of a metric"), Vec::new(), 0);
+        let held = self.hold("the series of a metric");
+        let (mut index, mut all, mut joined) = (LabelIndexBuilder::default(), Vec::new(), 0);
+        let count = |rows: &[Range<usize>]| rows.iter().map(Range::len).sum::<usize>();
         for rows in pieces {
-            let part = self.read_piece(source, rows, detail).await?;
-            if matches!(part.series, Members::Shared(_)) {
-                let alone = cached(part_key(source.key(), rows, detail), part);
-                if parts.is_empty() {
+            let (series, runs) = self.read_piece(source, rows, detail).await?;
+            if source.with_states().is_none() || count(rows) < INDEXED_ROWS_MIN * series.len() {
+                let alone = Part {
+                    series: Members::Shared(series),
+                    runs: Runs::of(&runs),
+                    pieces: 1,
+                };
+                let alone = cached(part_key(source.key(), rows, detail), alone);
+                if joined == 0 {
                     return Ok(alone);
                 }
                 break;
             }
-            self.resize(&held, held.size() + part.bytes())?;
-            size += part.count().max(part.runs.len());
-            parts.push(part);
-            if size >= JOINED_SERIES_MIN {
+            let before = u16::try_from(index.count()).expect("invariant: a part has fewer series");
+            all.extend(runs.into_iter().map(|run| Run {
+                series: before + run.series,
+                ..run
+            }));
+            for known in series {
+                let key = match detail {
+                    Detail::Rows => known.key,
+                    Detail::Times => listed_key(known.key).into(),
+                };
+                index.add(key, &known.value);
+            }
+            self.resize(&held, index.bytes() + 2 * size_of_val(&all[..]))?;
+            joined += 1;
+            if index.count().max(all.len()) >= JOINED_SERIES_MIN {
                 break;
             }
         }
-        let (part, rows) = (Part::joined(parts), pieces[0].iter().map(Range::len).sum());
-        self.resize(&held, 2 * part.bytes())?;
-        self.keep_state(source, key, rows, &part).await;
+        let part = Part {
+            series: Members::Indexed(Arc::new(index.finish())),
+            runs: Runs::of(&all),
+            pieces: joined,
+        };
+        self.keep_state(source, key, count(&pieces[0]), &part).await;
         Ok(cached(key, part))
     }
 
@@ -154,7 +175,7 @@ impl Reader {
         source: &Source,
         rows: &[Range<usize>],
         detail: Detail,
-    ) -> Result<Part, QueryError> {
+    ) -> Result<(Vec<Known>, Vec<Run>), QueryError> {
         let (held, mut found) = (self.hold("the series of a metric"), Found::default());
         let count: usize = rows.iter().map(Range::len).sum();
         self.resize(&held, 2 * count * size_of::<Entry>())?;
@@ -163,19 +184,7 @@ impl Reader {
             .await?;
         let series = found.finish(&mut entries);
         let runs = runs(&entries, &series, detail)?;
-        drop(entries);
-        let is_indexed = source.with_states().is_some() && count >= INDEXED_ROWS_MIN * series.len();
-        let series = if is_indexed {
-            let all = Vec::from_iter(series.iter().map(|known| (known.key, &*known.value)));
-            Members::Indexed(Box::new(LabelIndex::new(&all)))
-        } else {
-            Members::Shared(series)
-        };
-        Ok(Part {
-            series,
-            runs,
-            pieces: 1,
-        })
+        Ok((series, runs))
     }
 
     /// A series of a part, shared with the other parts that have it.
@@ -313,6 +322,12 @@ impl Reader {
     }
 }
 
+/// The half of a series' key that listings compare. A part of [`Detail::Times`] keeps no more.
+#[expect(clippy::cast_possible_truncation, reason = "the cast takes a half")]
+pub(super) fn listed_key(key: u128) -> u64 {
+    key as u64
+}
+
 fn part_key(source: u128, rows: &[Range<usize>], detail: Detail) -> u128 {
     let first = rows.first().map_or(0, |rows| rows.start as u64);
     xxh3_128_with_seed(&source.to_le_bytes(), 2 * first + detail as u64)
@@ -349,6 +364,5 @@ fn runs(entries: &[Entry], known: &[Known], detail: Detail) -> Result<Vec<Run>, 
             }
         }
     }
-    runs.shrink_to_fit();
     Ok(runs)
 }

@@ -12,7 +12,7 @@ use watershed_schema::Column;
 use watershed_series::{Cardinality, Census, Metadata, Metric, Stored, Vocabulary, is_selected};
 
 use super::columns::Texts;
-use super::index::WIDE_BATCH_ROWS;
+use super::index::{WIDE_BATCH_ROWS, listed_key};
 use super::load::may_select_target;
 use super::part::{Members, Part};
 use super::reader::{Reader, name_in};
@@ -81,7 +81,7 @@ impl Listing {
 /// The series and the senders that a selector has listed.
 #[derive(Default)]
 struct Seen {
-    series: HashSet<u128, RandomState>,
+    series: HashSet<u64, RandomState>,
     senders: HashSet<u64, RandomState>,
 }
 
@@ -117,8 +117,12 @@ impl Seen {
             let added = labels.iter().map(|(name, value)| words.add(name, value));
             return allow(added.sum(), 0);
         }
-        selected.retain(|at| self.series.insert(part.key(*at)));
-        allow(2 * size_of::<u128>() * selected.len(), 0)?;
+        // A census recognises a series by itself, but a histogram only bucket by bucket.
+        let is_single = matches!(&part.series, Members::Indexed(index) if index.is_single());
+        if !(is_single && tally.as_census().is_some()) {
+            selected.retain(|at| self.series.insert(listed_key(part.key(*at))));
+            allow(2 * size_of::<u64>() * selected.len(), 0)?;
+        }
         if let (Members::Indexed(index), Some(census)) = (&part.series, tally.as_census()) {
             return census.add_indexed(index, selected, matchers, |bytes| allow(bytes, 0));
         }

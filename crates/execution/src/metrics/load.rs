@@ -57,6 +57,7 @@ pub(super) async fn series(
     if collected.points.is_empty() {
         collected.points = spans::points(reader, selector, step_ms, held, &mut merger).await?;
     }
+    drop(collected.positions);
     for points in collected.points {
         points.finish(&selector.matchers, &mut merger);
     }
@@ -111,7 +112,7 @@ fn most_alive(spans: impl Iterator<Item = (i64, i64)>) -> usize {
 
 fn columns(wanted: &[Wanted], selector: &Selector) -> (Vec<Column>, usize) {
     let mut columns = vec![Column::Timestamp, Column::MetricValue];
-    let stored = || wanted.iter().map(|one| &one.series.value);
+    let stored = || wanted.iter().map(Wanted::kind);
     columns.extend(
         stored()
             .any(|stored| stored.is_delta)
@@ -209,16 +210,10 @@ impl Collected {
         let ms = |us: &i64| us.div_euclid(1000);
         let is_in_range = |ms: &i64| (selector.from_ms..=selector.to_ms).contains(ms);
         for (wanted, rows) in pieces {
-            let (key, (first, last)) = (
-                (wanted.series.key, wanted.run.started_us),
-                wanted.run.seconds,
-            );
+            let (key, (first, last)) = ((wanted.key(), wanted.run.started_us), wanted.run.seconds);
             let position = *self.positions.entry(key).or_insert_with(|| {
-                let points = Points::new(
-                    Arc::clone(&wanted.series.value),
-                    Some(key.1).filter(|us| *us != 0),
-                );
-                self.bytes += points.bytes() + wanted.series.value.bytes;
+                let points = Points::new(wanted.stored(), Some(key.1).filter(|us| *us != 0));
+                self.bytes += points.bytes() + points.stored().bytes;
                 self.points.push(points);
                 self.lives.push((key.1, first, last));
                 self.points.len() - 1
@@ -229,7 +224,7 @@ impl Collected {
             let (before, of_rows) = (points.bytes(), &times.values()[rows.clone()]);
             let in_range =
                 (rows.clone().zip(of_rows.iter().map(ms))).filter(|(_, ms)| is_in_range(ms));
-            if let Some(starts) = starts.as_ref().filter(|_| wanted.series.value.is_delta) {
+            if let Some(starts) = starts.as_ref().filter(|_| wanted.kind().is_delta) {
                 points.extend_starts(
                     in_range
                         .clone()
@@ -238,7 +233,7 @@ impl Collected {
             }
             match &rich {
                 _ if wanted.run.is_stale => in_range.for_each(|(_, ms)| points.push_stale(ms)),
-                None if wanted.series.value.is_single() => {
+                None if wanted.kind().is_single() => {
                     // Most runs are sorted, so only their ends are outside the range.
                     let first = of_rows
                         .iter()
@@ -299,11 +294,8 @@ async fn targets(
         };
         let targets = Vec::from_iter((0..part.count()).map(selected));
         let (mut found, mut bytes) = (found.lock(), held.size());
-        for run in part
-            .runs
-            .iter()
-            .filter(|run| !run.is_stale && run.overlaps(range_ms))
-        {
+        let runs = part.runs.within(range_ms).map(|(at, _)| part.runs.get(at));
+        for run in runs.filter(|run| !run.is_stale) {
             if let Some(labels) = targets[usize::from(run.series)] {
                 let minutes = (run.seconds.0 / TARGET_STEP_S, run.seconds.1 / TARGET_STEP_S);
                 bytes += 32 * usize::from(found.entry(labels.clone()).or_default().insert(minutes));

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use foldhash::fast::RandomState;
 use serde::{Deserialize, Serialize};
-use watershed_promql::{Label, Labels, Matcher};
-use watershed_series::{LabelIndex, Stored};
+use watershed_promql::{Labels, Matcher};
+use watershed_series::{LabelIndex, Packed, Stored};
 
 use crate::series_cache::Cached;
 
@@ -18,7 +18,7 @@ pub(super) type Known = Arc<Cached<Arc<Stored>>>;
 pub(super) struct Part {
     pub(super) series: Members,
     /// In the order of the rows.
-    pub(super) runs: Vec<Run>,
+    pub(super) runs: Runs,
     /// The number of consecutive pieces of rows that it describes.
     pub(super) pieces: usize,
 }
@@ -26,14 +26,14 @@ pub(super) struct Part {
 /// The series of a part, by their position.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Members {
-    Indexed(Box<LabelIndex>),
+    Indexed(Arc<LabelIndex>),
     /// Hot batches and new files have few rows of each series, so they share the labels in the cache.
     #[serde(skip)]
     Shared(Vec<Known>),
 }
 
 /// Consecutive rows of one series.
-#[derive(Clone, Copy, Serialize, Deserialize)]
+#[derive(Clone, Copy)]
 pub(super) struct Run {
     pub(super) start: u32,
     pub(super) count: u16,
@@ -55,36 +55,70 @@ impl Run {
     pub(super) fn rows(&self) -> Range<usize> {
         self.start as usize..self.start as usize + usize::from(self.count)
     }
+}
 
-    pub(super) fn overlaps(&self, (from_ms, to_ms): (i64, i64)) -> bool {
-        seconds(from_ms) <= self.seconds.1 && self.seconds.0 <= seconds(to_ms)
+/// A list for each field of [`Run`].
+#[derive(Serialize, Deserialize)]
+pub(super) struct Runs {
+    start: Packed,
+    count: Packed,
+    series: Packed,
+    is_stale: Packed,
+    first: Packed,
+    last: Packed,
+    started_us: Packed,
+}
+
+impl Runs {
+    pub(super) fn of(runs: &[Run]) -> Self {
+        Self {
+            start: Packed::of(runs, |run| run.start.into()),
+            count: Packed::of(runs, |run| run.count.into()),
+            series: Packed::of(runs, |run| run.series.into()),
+            is_stale: Packed::of(runs, |run| run.is_stale.into()),
+            first: Packed::of(runs, |run| run.seconds.0.into()),
+            last: Packed::of(runs, |run| run.seconds.1.into()),
+            started_us: Packed::of(runs, |run| run.started_us.cast_unsigned()),
+        }
+    }
+
+    pub(super) fn get(&self, at: usize) -> Run {
+        Run {
+            start: self.start.get(at),
+            count: self.count.get(at),
+            series: self.series.get(at),
+            is_stale: self.is_stale.get::<u8>(at) != 0,
+            seconds: (self.first.get(at), self.last.get(at)),
+            started_us: self.started_us.get::<u64>(at).cast_signed(),
+        }
+    }
+
+    /// The positions of the runs that overlap a range, each with that of its series.
+    pub(super) fn within(
+        &self,
+        (from_ms, to_ms): (i64, i64),
+    ) -> impl Iterator<Item = (usize, usize)> {
+        let (from, to) = (seconds(from_ms), seconds(to_ms));
+        (0..self.series.count())
+            .filter(move |at| from <= self.last.get::<u32>(*at) && self.first.get::<u32>(*at) <= to)
+            .map(|at| (at, self.series.get::<usize>(at)))
+    }
+
+    fn bytes(&self) -> usize {
+        let lists = [
+            &self.start,
+            &self.count,
+            &self.series,
+            &self.is_stale,
+            &self.first,
+            &self.last,
+            &self.started_us,
+        ];
+        size_of::<Self>() + lists.into_iter().map(Packed::bytes).sum::<usize>()
     }
 }
 
 impl Part {
-    /// Consecutive parts as one, which has each distinct label once.
-    pub(super) fn joined(mut parts: Vec<Self>) -> Self {
-        if parts.len() == 1 {
-            return parts.remove(0);
-        }
-        let (mut all, mut runs) = (Vec::new(), Vec::new());
-        for part in &parts {
-            let before = u16::try_from(all.len()).expect("invariant: a part has fewer series");
-            runs.extend(part.runs.iter().map(|run| Run {
-                series: before + run.series,
-                ..*run
-            }));
-            all.extend((0..part.count()).map(|at| (part.key(at), part.stored(at))));
-        }
-        runs.shrink_to_fit();
-        let all = Vec::from_iter(all.iter().map(|(key, stored)| (*key, &**stored)));
-        Self {
-            series: Members::Indexed(Box::new(LabelIndex::new(&all))),
-            runs,
-            pieces: parts.len(),
-        }
-    }
-
     pub(super) fn count(&self) -> usize {
         match &self.series {
             Members::Indexed(index) => index.count(),
@@ -97,14 +131,14 @@ impl Part {
             Members::Indexed(index) => index.bytes(),
             Members::Shared(all) => size_of_val(&all[..]),
         };
-        of_series + size_of_val(&self.runs[..])
+        of_series + self.runs.bytes()
     }
 
     /// The series that may have rows in the range.
     pub(super) fn within(&self, range_ms: (i64, i64)) -> Vec<usize> {
         let mut is_within = vec![false; self.count()];
-        for run in self.runs.iter().filter(|run| run.overlaps(range_ms)) {
-            is_within[usize::from(run.series)] = true;
+        for (_, series) in self.runs.within(range_ms) {
+            is_within[series] = true;
         }
         (0..self.count()).filter(|at| is_within[*at]).collect()
     }
@@ -123,7 +157,7 @@ impl Part {
         &self,
         selected: &[usize],
         matchers: &[Matcher],
-    ) -> (Vec<&Label>, Vec<&Stored>) {
+    ) -> (Vec<(&str, &str)>, Vec<&Stored>) {
         match &self.series {
             Members::Indexed(index) => index.distinct(selected, matchers),
             Members::Shared(all) => (
@@ -139,6 +173,10 @@ impl Part {
         series: &'a [usize],
     ) -> impl Iterator<Item = (u64, &'a Labels)> {
         let mut seen = HashSet::with_hasher(RandomState::default());
+        let series = match &self.series {
+            Members::Indexed(index) if !index.has_targets() => &[][..],
+            _ => series,
+        };
         series.iter().filter_map(move |at| {
             let (sender, labels) = self.resource(*at);
             Some((sender, labels.filter(|_| seen.insert(sender))?))

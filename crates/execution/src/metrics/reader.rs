@@ -11,10 +11,10 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use tokio::sync::Semaphore;
 use watershed_promql::{Matcher, NAME, Selector};
 use watershed_schema::{Column, EventType, TenantId};
-use watershed_series::{Metric, TARGET_INFO};
+use watershed_series::{LabelIndex, Metric, Stored, TARGET_INFO};
 
 use super::index::Detail;
-use super::part::{Known, Part, Run};
+use super::part::{Known, Members, Part, Run};
 use super::source::{Batches, Source, add_rows};
 use super::{Backend, groups};
 use crate::QueryError;
@@ -31,6 +31,8 @@ const BUILDS_AT_ONCE: usize = 32;
 const PART_PIECES_MAX: usize = 16;
 /// The memory of a row that has been fetched and not yet decoded.
 const FETCHED_ROW_BYTES: usize = 4;
+/// A scan holds an index instead of its selected series if it selects one in this many.
+const DENSE: usize = 32;
 
 /// The events of a tenant, and the memory of the request that reads them.
 pub struct Reader {
@@ -42,8 +44,39 @@ pub struct Reader {
 
 /// Rows of a series that a selector may need.
 pub(super) struct Wanted {
-    pub(super) series: Known,
+    series: Selected,
     pub(super) run: Run,
+}
+
+#[derive(Clone)]
+enum Selected {
+    Whole(Known),
+    /// It takes a tenth of the memory there, and most series need to be put together for only one file.
+    In(Arc<LabelIndex>),
+}
+
+impl Wanted {
+    pub(super) fn key(&self) -> u128 {
+        match &self.series {
+            Selected::Whole(known) => known.key,
+            Selected::In(index) => index.key(self.run.series.into()),
+        }
+    }
+
+    /// The series, perhaps without its labels and its resource.
+    pub(super) fn kind(&self) -> &Stored {
+        match &self.series {
+            Selected::Whole(known) => &known.value,
+            Selected::In(index) => index.kind(self.run.series.into()),
+        }
+    }
+
+    pub(super) fn stored(&self) -> Arc<Stored> {
+        match &self.series {
+            Selected::Whole(known) => Arc::clone(&known.value),
+            Selected::In(index) => Arc::new(index.stored(self.run.series.into())),
+        }
+    }
 }
 
 /// The rows of one source that are on their way.
@@ -288,19 +321,30 @@ impl Reader {
         let (matchers, range_ms) = (&selector.matchers, (selector.from_ms, selector.to_ms));
         let memory = self.hold("the rows of the selected series");
         let select = |part: &Part| {
-            let mut selected = vec![None; part.count()];
-            for at in part.select(part.within(range_ms), matchers) {
-                selected[at] = Some(self.known(part, at));
+            let found = part.select(part.within(range_ms), matchers);
+            if found.is_empty() {
+                return Ok(Vec::new());
             }
-            let wanted = Vec::from_iter(part.runs.iter().filter_map(|&run| {
-                let series = selected[usize::from(run.series)].as_ref();
-                let series = Arc::clone(series.filter(|_| run.overlaps(range_ms))?);
-                Some(Wanted { series, run })
+            let index = match &part.series {
+                Members::Indexed(index) if DENSE * found.len() >= index.count() => Some(index),
+                _ => None,
+            };
+            let mut selected = vec![None; part.count()];
+            for at in found {
+                let whole = || Selected::Whole(self.known(part, at));
+                selected[at] = Some(index.cloned().map_or_else(whole, Selected::In));
+            }
+            let wanted = Vec::from_iter(part.runs.within(range_ms).filter_map(|(at, series)| {
+                Some(Wanted {
+                    series: selected[series].clone()?,
+                    run: part.runs.get(at),
+                })
             }));
+            let held = memory.size() + index.map_or(0, |index| index.bytes());
             let rows: usize = wanted.iter().map(|one| one.run.rows().len()).sum();
             self.resize(
                 &memory,
-                memory.size() + 2 * size_of_val(&wanted[..]) + rows * FETCHED_ROW_BYTES,
+                held + 2 * size_of_val(&wanted[..]) + rows * FETCHED_ROW_BYTES,
             )?;
             Ok(wanted)
         };

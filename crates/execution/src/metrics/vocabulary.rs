@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use watershed_promql::Matcher;
-use watershed_series::{Vocabulary, is_selected};
+use watershed_series::{Vocabulary, VocabularyBuilder, is_selected};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::part::Part;
@@ -59,7 +59,7 @@ impl Reader {
             return Ok(known);
         };
         let (found, held) = (
-            Mutex::new(Vocabulary::default()),
+            Mutex::new(VocabularyBuilder::default()),
             self.hold("the labels of a file"),
         );
         let take = |part: &Part| {
@@ -82,7 +82,7 @@ impl Reader {
             self.resize(&held, found.bytes())
         };
         self.each_listed(source, matchers, &take).await?;
-        let found = found.into_inner();
+        let found = found.into_inner().finish();
         if matchers.is_empty() {
             self.keep_state(source, key, usize::MAX, &found).await;
         }
