@@ -73,6 +73,7 @@ def serve_victoriametrics(programs: Path, folder: Path) -> AbstractContextManage
         f"-storageDataPath={folder}",
         "-httpListenAddr=127.0.0.1:0",
         "-loggerLevel=ERROR",
+        "-search.maxQueryDuration=5m",
     ]
     return serve_other([*command, "-retentionPeriod=100y", "-search.disableCache", "-search.maxUniqueTimeseries=100000000"])
 
