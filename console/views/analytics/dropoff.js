@@ -1,8 +1,8 @@
 /** @file "Why did they drop out?": what distinguishes those who left before a step from those who went on. */
 import { h } from "../../lib/dom.js";
-import { BLUE, count, percent, points, RED } from "../../lib/format.js";
-import { link, setParams } from "../../lib/url.js";
-import { closeButton, empty, heading, linkButton, muted, swatch } from "../../ui/parts.js";
+import { BLUE, count, duration, percent, points, RED } from "../../lib/format.js";
+import { link, param, setParams } from "../../lib/url.js";
+import { button, closeButton, empty, heading, linkButton, muted, swatch } from "../../ui/parts.js";
 import { analyse, eventLabel } from "./scope.js";
 import { funnelRequest, readSteps } from "./steps.js";
 
@@ -15,14 +15,15 @@ const KINDS = { error: "bad", slow: "warn" };
 
 /** @param {number} index of the step that was not reached @param {import("./scope.js").Scope} scope @param {AbortSignal} signal */
 export async function dropoff(index, scope, signal) {
-  const body = { funnel: await funnelRequest(scope), step: index + 1, limit: FEATURES_MAX, sample: true };
-  const { left, continued, features, too_few, share } = await analyse("dropoff", body, signal);
+  const body = { funnel: await funnelRequest(scope), step: index + 1, limit: FEATURES_MAX, sample: !param("exact") };
+  const { left, continued, features, too_few, share, followed_ms } = await analyse("dropoff", body, signal);
   return [
     heading(
       `Why did they drop out before ${eventLabel(readSteps()[index].name)}?`,
       swatch(`${count(left)} left`, RED),
       swatch(`${count(continued)} went on`, BLUE),
-      closeButton(() => setParams({ why: "" })),
+      share < 1 && button("Count all", () => setParams({ exact: "1" }), { class: "small" }),
+      closeButton(() => setParams({ why: "", exact: "" })),
     ),
     features.length === 0
       ? empty(
@@ -30,12 +31,13 @@ export async function dropoff(index, scope, signal) {
           "No error, slow request, release, property or trait is more frequent among those who left.",
         )
       : h("ol", {}, alike(features).slice(0, ROWS_MAX).map(row)),
-    features.length > 0 &&
+    (features.length > 0 || share < 1) &&
       h(
         "footer",
         "muted",
         too_few && `With fewer than 10 ${scope.actor.many} on one side, these are leads, not evidence. `,
-        share < 1 && `Except for errors and slow requests, counts are estimated from ${percent(share)} of them. `,
+        share < 1 &&
+          `Counts are estimated from ${percent(share)} of them, each followed for ${duration(followed_ms)}. `,
         "The strongest evidence is first. A difference need not be the cause.",
       ),
   ];

@@ -1,6 +1,8 @@
 /** @file Analytics: a form and the chart of one report. Selecting a part of a chart lists the people behind it. */
+
 import { facets, json } from "../../lib/api.js";
 import { fill, h } from "../../lib/dom.js";
+import { inEnvironmentSql } from "../../lib/environment.js";
 import { computedFields } from "../../lib/search.js";
 import { bounds, currentRange, rangeKey } from "../../lib/time.js";
 import { param, params, watch } from "../../lib/url.js";
@@ -50,7 +52,10 @@ export default function analytics(page, signal) {
       const range = currentRange(DEFAULT_RANGE);
       /** @type {[Awaited<ReturnType<typeof facets>>, { paths: string[] }]} */
       const [found, stored] = await Promise.all([
-        facets({ fields: ["event_name"], filters: ["is_product_event"], limit: 400, ...bounds(range) }, loading),
+        facets(
+          { fields: ["event_name"], filters: [inEnvironmentSql("is_product_event")], limit: 400, ...bounds(range) },
+          loading,
+        ),
         json(`fields?${new URLSearchParams(bounds(range))}`, { signal: loading }),
       ]);
       const names = found.facets[0].values;
@@ -62,7 +67,7 @@ export default function analytics(page, signal) {
       const form = h("div", "card options");
       const [chart, reasons, list] = ["stack", "card reasons", "card people"].map((className) => region(className));
       const keys = [...report.inputs, "q", "actor", "humans"];
-      watch([...keys, "people", "why"], loading, async () => {
+      watch([...keys, "people", "why", "exact"], loading, async () => {
         const inputs = keys.map(params);
         const scope = () => readScope(range, names);
         const [why, pick] = [param("why"), params("people")];
@@ -71,7 +76,10 @@ export default function analytics(page, signal) {
             rebuild(form, [...report.form(), ...sharedFields()]);
             return report.chart(await scope(), drawing);
           }),
-          reasons.load([inputs, why], async (ranking) => why && dropoff(Number(why), await scope(), ranking)),
+          reasons.load(
+            [inputs, why, param("exact")],
+            async (ranking) => why && dropoff(Number(why), await scope(), ranking),
+          ),
           list.load([inputs, pick], async (listing) => {
             const group = pick.length > 0 && (await report.group?.(pick, await scope()));
             return group && people(group, await scope(), listing);

@@ -62,7 +62,7 @@ pub use progress::Progress;
 pub use runtime::disk::{SpillSettings, SpillUsage};
 pub use runtime::threads::{Threads, request_threads, set_query_niceness};
 pub use runtime::width::of_batch as batch_bytes;
-pub use scan::subset::{SampleSize, Subset, TracePart};
+pub use scan::subset::{SampleSize, Subset, TracePart, runs as sample_runs};
 pub use search_text::{
     SearchPurpose, SearchTerm, TEMPLATE_FIELD, search_condition, search_field, search_purpose,
     search_terms,

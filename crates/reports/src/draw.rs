@@ -23,6 +23,10 @@ const READ_FRACTION_MIN: u64 = 64;
 const COMMON: u64 = 4;
 /// Runs that have this many times more or fewer events than expected do not represent them.
 const DEVIATION_MAX: f64 = 1.5;
+/// An estimate of rarer events has so many runs that they would fill this many of the gaps between them.
+const GAPS_FILLED: u64 = 4;
+/// In fewer slices, counting them costs little more.
+const ESTIMATED_SLICES_MIN: f64 = 32.0;
 const PRIME: u32 = 2_147_483_647;
 /// The time from a sampled span within which the spans above and below it are sought.
 pub(crate) const NEAR_US: i64 = 300_000_000;
@@ -53,7 +57,11 @@ enum Size {
     /// The files are so small that all were read.
     Known(u64),
     Common(u64),
-    Rare,
+    /// So many are in this share of the events.
+    Rare {
+        found: u64,
+        share: f64,
+    },
 }
 
 #[derive(Deserialize)]
@@ -62,13 +70,17 @@ struct Count {
 }
 
 /// The estimate for all events of a figure of their `share`.
+pub(crate) fn scaled(figure: u64, share: f64) -> u64 {
+    rounded(figure as f64 / share) as u64
+}
+
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
     reason = "the cast saturates"
 )]
-pub(crate) fn scaled(figure: u64, share: f64) -> u64 {
-    (figure as f64 / share).round() as u64
+pub(crate) fn rounded(estimate: f64) -> usize {
+    estimate.round() as usize
 }
 
 impl Drawn {
@@ -93,10 +105,29 @@ impl Reader {
     ) -> Result<Drawn, QueryError> {
         let (size, slice_rows) = (self.size(condition).await?, self.engine.slice_rows());
         let wanted = wanted.min(SLICES_MAX * slice_rows);
+        let runs_for = |found| rounded((GAPS_FILLED * slice_rows) as f64 / found as f64);
         let (events, is_estimate) = match size {
             Size::Known(events) => (events, false),
             Size::Common(events) if may_estimate && events > 2 * wanted => (events, true),
-            Size::Common(_) | Size::Rare => (self.count(condition).await?, false),
+            Size::Rare { found, share }
+                if may_estimate
+                    && share * ESTIMATED_SLICES_MIN < 1.0
+                    && scaled(found, share) > 2 * wanted
+                    && runs_for(found) <= RUNS_OF_SUMS =>
+            {
+                let share = share * SLICES_MAX as f64;
+                match scaled(
+                    self.sampled(share, runs_for(found))
+                        .count(condition)
+                        .await?,
+                    share,
+                ) {
+                    events if events > wanted => (events, true),
+                    // The first sample has met a burst.
+                    _ => (self.count(condition).await?, false),
+                }
+            }
+            Size::Common(_) | Size::Rare { .. } => (self.count(condition).await?, false),
         };
         let read = wanted.max(slice_rows / READ_FRACTION_MIN);
         let share = read as f64 / events as f64;
@@ -109,7 +140,7 @@ impl Reader {
                     Size::Known(_) => false,
                     Size::Common(_) => true,
                     // They may all be in one minute.
-                    Size::Rare => {
+                    Size::Rare { .. } => {
                         let found = reader.count(condition).await? as f64 / read as f64;
                         (1.0 / DEVIATION_MAX..DEVIATION_MAX).contains(&found)
                     }
@@ -172,7 +203,7 @@ impl Reader {
         Ok(match first.share() {
             1.0.. => Size::Known(found),
             share if found * COMMON >= rows => Size::Common(scaled(found, share)),
-            _ => Size::Rare,
+            share => Size::Rare { found, share },
         })
     }
 

@@ -88,7 +88,8 @@ impl HotRows {
 
 /// `wanted` of `total` positions: a run in each of `runs` equal parts. It starts anywhere and wraps
 /// around, so that no position is preferred and no rhythm of the data is followed.
-pub(super) fn runs(total: usize, wanted: usize, runs: usize) -> FileRows {
+#[must_use]
+pub fn runs(total: usize, wanted: usize, runs: usize) -> FileRows {
     let mut all = Vec::new();
     for run in 0..runs {
         let part = |whole: usize| whole * run / runs..whole * (run + 1) / runs;

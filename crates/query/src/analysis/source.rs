@@ -46,6 +46,7 @@ impl Source {
         let mut events = Events::pin(tenant, None, &engine.hot, engine.lake.as_deref()).await?;
         events.progress = engine.progress.clone();
         events.progress.begin();
+        events.subset.clone_from(&engine.subset);
         let of = |error| QueryError::of(error, engine.limits.memory_bytes);
         let session =
             session::for_queries(engine.limits.memory_bytes, engine.partitions()).map_err(of)?;

@@ -6,6 +6,8 @@
 mod features;
 mod known;
 mod met;
+mod sample;
+mod scans;
 mod subjects;
 
 use watershed_query::analysis::run::Analysis as _;
@@ -17,12 +19,12 @@ use watershed_schema::{TenantId, proto};
 use super::funnel::Funnel;
 use super::{LISTED_MAX, count_or};
 use features::Features;
-use subjects::{Scans, Subjects};
+use sample::Sample;
+use scans::Scans;
+use subjects::{Subject, Subjects};
 
 /// With fewer actors on a side, a response says that it is no evidence.
 const ACTORS_MIN: usize = 10;
-/// A sample has as many actors of each side as this fraction of a slice has rows.
-const SAMPLE_FRACTION: u64 = 8;
 
 #[derive(Debug)]
 pub(super) struct Dropoff {
@@ -87,14 +89,17 @@ impl Dropoff {
     ) -> Result<proto::DropoffResponse, QueryError> {
         let source = Source::pin(engine, tenant, &self.needs).await?;
         let mut scans = Scans::new(&source);
-        let (mut subjects, [events, hot]) =
-            Box::pin(Subjects::of(&self.funnel, &mut scans)).await?;
-        let mut features = Features::default();
-        let [left, continued] = subjects.sizes();
-        let sampled = match self.may_sample {
-            true => subjects.sample(engine.slice_rows().div_ceil(SAMPLE_FRACTION)),
-            false => [left, continued],
+        let (mut all, [events, hot]) = Box::pin(Subject::all(&self.funnel, &mut scans)).await?;
+        let sample = match self.may_sample {
+            true => Box::pin(Sample::draw(engine, tenant, &mut all)).await?,
+            false => Sample::whole(&all),
         };
+        let [left, continued] = sample.sizes;
+        let (mut features, subjects) = (
+            Features::new(all.len()),
+            Subjects::new(all, sample.followed_us),
+        );
+        scans.hold(subjects.bytes() + features.bytes())?;
         if left > 0 {
             Box::pin(known::add(
                 &self.funnel,
@@ -106,10 +111,11 @@ impl Dropoff {
             Box::pin(met::add(&self.funnel, &subjects, &mut scans, &mut features)).await?;
         }
         Ok(proto::DropoffResponse {
-            share: (sampled[0] + sampled[1]).max(1) as f64 / (left + continued).max(1) as f64,
+            share: sample.share,
+            followed_ms: sample.followed_us.map(|us| us as f64 / 1_000.0),
             left: left as u64,
             continued: continued as u64,
-            features: features.ranked([left, continued], sampled, self.limit),
+            features: features.ranked(&sample, self.limit),
             too_few: left.min(continued) < ACTORS_MIN,
             coverage: Some(source.coverage(&self.funnel.range, now_us, events, hot)),
         })

@@ -37,20 +37,19 @@ pub(super) fn difference(one: Option<Estimate>, other: Option<Estimate>) -> Opti
     })
 }
 
-/// Fisher's exact test for two groups of fixed sizes.
+/// Fisher's exact test for two groups.
 pub(super) struct Fisher {
-    sizes: [usize; 2],
     ln_factorials: Vec<f64>,
 }
 
 impl Fisher {
-    pub(super) fn new(sizes: [usize; 2]) -> Self {
-        let ln_factorials = (0..=sizes[0] + sizes[1]).scan(0.0, |sum, n| {
+    /// For groups with at most this many members together.
+    pub(super) fn new(members: usize) -> Self {
+        let ln_factorials = (0..=members).scan(0.0, |sum, n| {
             *sum += (n.max(1) as f64).ln();
             Some(*sum)
         });
         Self {
-            sizes,
             ln_factorials: ln_factorials.collect(),
         }
     }
@@ -61,8 +60,8 @@ impl Fisher {
 
     /// The logarithm of the chance that the first group has at least its count, if the groups do
     /// not differ. Its share must not be below the other's, so that the terms decrease.
-    pub(super) fn ln_p(&self, counts: [usize; 2]) -> f64 {
-        let ([first, second], both) = (self.sizes, counts[0] + counts[1]);
+    pub(super) fn ln_p(&self, sizes: [usize; 2], counts: [usize; 2]) -> f64 {
+        let ([first, second], both) = (sizes, counts[0] + counts[1]);
         let ln_ways = |count| self.ln_choose(first, count) + self.ln_choose(second, both - count);
         let seen = ln_ways(counts[0]);
         let terms = (counts[0]..=both.min(first)).map(|count| (ln_ways(count) - seen).exp());
@@ -98,7 +97,7 @@ mod tests {
 
     #[test]
     fn fisher_counts_the_tables_that_are_at_least_as_extreme() {
-        let p = |sizes, counts| Fisher::new(sizes).ln_p(counts).exp();
+        let p = |sizes, counts| Fisher::new(8).ln_p(sizes, counts).exp();
         assert!((p([4, 4], [3, 1]) - 17.0 / 70.0).abs() < 1e-12);
         assert!((p([1, 7], [1, 0]) - 1.0 / 8.0).abs() < 1e-12);
         assert!((p([3, 0], [2, 0]) - 1.0).abs() < 1e-12);

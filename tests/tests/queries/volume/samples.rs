@@ -154,7 +154,7 @@ fn check_dropoff(shop: &Shop) {
             json!({ "funnel": funnel, "step": 2, "sample": sample })
         ))
     });
-    assert!(exact["share"] == 1.0 && sampled["share"].as_f64().expect("a share") < 0.1);
+    assert!(exact["share"] == 1.0 && sampled["share"].as_f64().expect("a share") < 0.5);
     assert_eq!(sampled["left"], exact["left"]);
     for found in [&exact, &sampled] {
         assert_eq!(found["features"][0]["label"], "properties.plan = free");
@@ -212,4 +212,79 @@ async fn samples_represent_both_tiers_and_only_the_events_that_the_tenant_has() 
         VISITS * 10 / 11,
         0.15,
     );
+}
+
+#[tokio::test]
+async fn sampled_dropoff_finds_a_minute_of_usual_traffic_and_skips_other_times() {
+    let shop = Shop::new(256, &[FLUSHING]);
+    let (mut all, mut theirs) = (Vec::new(), Vec::new());
+    for mut visit in shop.visits(0..22) {
+        // Every other minute has ten visits.
+        visit.at_s -= visit.at_s % 120;
+        let (n, mut events) = (visit.number, visit.events());
+        let failure = |name| {
+            visit.event(
+                "log",
+                "log",
+                json!({ "error_type": name, "actor_id": events[4]["actor_id"] }),
+            )
+        };
+        if (1_000..1_010).contains(&n) {
+            all.push(failure("CartLost"));
+            theirs.push(failure("Another"));
+        } else if n % 100 != 50 {
+            let bought = json!({ "actor_id": events[4]["actor_id"], "timestamp": time(visit.at_s + 5), "trace_id": null });
+            all.push(visit.event("track", "Bought", bought));
+        }
+        all.append(&mut events);
+    }
+    shop.store("another", &theirs);
+    shop.store_settled(all).await;
+    let funnel = json!({ "steps": [{ "event": "Viewed" }, { "event": "Bought" }], "within": "1h", "from": "$from" });
+    let rows = || shop.server.metric("watershed_query_rows_decoded_total");
+    let cause = |sample| {
+        let body = json!({ "funnel": funnel, "step": 2, "sample": sample });
+        let found = shop.json(&format!("/v1/analytics/dropoff {body}"));
+        assert_eq!(
+            found["followed_ms"].as_f64(),
+            bool::then_some(sample, 120_000.0)
+        );
+        assert_eq!(
+            found["features"][0]["label"], "browser: CartLost",
+            "{found}"
+        );
+        found["features"][0]["left"].clone()
+    };
+    cause(true);
+    let [exact, sampled] = [false, true].map(|sample| {
+        let before = rows();
+        assert_eq!(cause(sample), 10);
+        rows() - before
+    });
+    assert!(2.0 * sampled < exact, "{sampled} of {exact} rows");
+    shop.run(&["lake", "delete", "--tenant=default", "--actor=user1000x"]);
+    assert_eq!(cause(true), 9);
+}
+
+#[tokio::test]
+async fn outliers_of_the_whole_day_are_estimated_only_on_request() {
+    let shop = Shop::new(256, &[FLUSHING]);
+    let visits = shop.visits(0..22);
+    let spans = visits.iter().flat_map(|visit| {
+        let mut spans = visit.events()[..3].to_vec();
+        if visit.number % 2 == 0 {
+            (spans[0]["duration_ms"], spans[0]["host_name"]) = (json!(4_000), json!("slow"));
+        }
+        spans
+    });
+    shop.store_settled(spans.collect()).await;
+    let slow = "/v1/outliers?$day&q=duration_ms:*&selection=duration_ms:4000";
+    let estimated = shop.json(&format!("{slow}&sample=true"));
+    assert_near(&estimated["selected"], 3_300, 0.2);
+    assert!(
+        estimated["different"].to_string().contains("slow"),
+        "{estimated}"
+    );
+    assert_ne!(estimated["selected"], 3_300);
+    assert_eq!(shop.json(slow)["selected"], 3_300);
 }

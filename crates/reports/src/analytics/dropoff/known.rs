@@ -6,11 +6,11 @@ use serde_json::{Map, Value};
 use watershed_query::QueryError;
 use watershed_query::analysis::field::Field;
 use watershed_query::analysis::is_identity_call;
-use watershed_query::analysis::range::Range;
-use watershed_schema::Column;
+use watershed_schema::{Column, key_hash};
 
 use super::features::{Features, Kind};
-use super::subjects::{Event, Scans, Subjects};
+use super::scans::{Event, Scans};
+use super::subjects::Subjects;
 use crate::analytics::funnel::Funnel;
 
 /// The columns of the step's event that are compared.
@@ -27,8 +27,8 @@ pub(super) const CONTEXT: [&str; 9] = [
 ];
 /// Longer values are free text, which actors do not share.
 const VALUE_BYTES_MAX: usize = 100;
-/// An estimate of the memory of one trait, without its texts.
-const TRAIT_BYTES: usize = 128;
+/// An estimate of the memory of one trait, without its text.
+const TRAIT_BYTES: usize = 64;
 
 pub(super) async fn add(
     funnel: &Funnel,
@@ -42,7 +42,7 @@ pub(super) async fn add(
     }
     let take = |event: &Event<'_>| {
         let [actor, properties] = event.texts();
-        let subject = subjects.find_sampled(actor);
+        let subject = subjects.find(actor);
         let Some(subject) = subject.filter(|subject| subject.reached_us == event.at_us) else {
             return 0;
         };
@@ -65,8 +65,14 @@ pub(super) async fn add(
         bytes
     };
     let is_step = funnel.steps[funnel.steps.len() - 2].condition(scans.source)?;
-    scans.events(subjects.range(), is_step, texts, take).await?;
-    add_traits(funnel, subjects, scans, features).await
+    scans
+        .events(subjects.times(0).and(is_step), texts, take)
+        .await?;
+    features.close_kinds();
+    scans.hold(subjects.bytes() + features.bytes())?;
+    add_traits(funnel, subjects, scans, features).await?;
+    features.close_kinds();
+    scans.hold(subjects.bytes() + features.bytes())
 }
 
 async fn add_traits(
@@ -75,23 +81,30 @@ async fn add_traits(
     scans: &mut Scans<'_>,
     features: &mut Features,
 ) -> Result<(), QueryError> {
-    let mut latest = HashMap::<(u32, String), (i64, Option<String>)>::default();
+    // The time and the label, by the actor and the hash of the trait's name.
+    let mut latest = HashMap::<(u32, u64), (i64, Option<Box<str>>)>::default();
     let take = |event: &Event<'_>| {
         let [actor, traits] = event.texts();
-        let subject = subjects.find_sampled(actor);
+        let subject = subjects.find(actor);
         let Some(subject) = subject.filter(|subject| event.at_us <= subject.reached_us) else {
             return 0;
         };
         let mut bytes = 0;
         for (key, value) in members(traits) {
-            let sent = (event.at_us, value);
+            let sent = (
+                event.at_us,
+                value.map(|value| [&key, " = ", &value].concat().into_boxed_str()),
+            );
             let known = latest
-                .entry((subject.number, key))
-                .or_insert_with_key(|(_, key)| {
-                    bytes += TRAIT_BYTES + key.len() + VALUE_BYTES_MAX;
+                .entry((subject.number, key_hash(&key)))
+                .or_insert_with(|| {
+                    bytes += TRAIT_BYTES;
                     (i64::MIN, None)
                 });
             if sent > *known {
+                let [new, old] =
+                    [&sent.1, &known.1].map(|label| label.as_deref().map_or(0, str::len));
+                bytes += new.saturating_sub(old);
                 *known = sent;
             }
         }
@@ -99,18 +112,16 @@ async fn add_traits(
     };
     let is_identify = is_identity_call().and(col(Column::EventName.name()).eq(lit("identify")));
     let texts = vec![funnel.actor.clone(), col(Column::Traits.name())];
-    let ever = Range {
-        from_us: None,
-        ..subjects.range()
-    };
-    scans.events(ever, is_identify, texts, take).await?;
+    scans
+        .events(is_identify.and(subjects.until_end()), texts, take)
+        .await?;
     // The features take over the memory of the traits.
-    for ((number, key), (_, value)) in latest {
-        if let Some(value) = value {
+    for ((number, _), (_, label)) in latest {
+        if let Some(label) = label {
             features.add(
                 subjects.get(number),
                 Kind::Trait,
-                &["person.", &key, " = ", &value],
+                &["person.", &label],
                 None,
             );
         }

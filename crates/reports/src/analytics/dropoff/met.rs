@@ -16,7 +16,8 @@ use watershed_schema::{Column, key_hash};
 use watershed_traces::tree::Link;
 
 use super::features::{Features, Kind};
-use super::subjects::{Event, Scans, Subject, Subjects};
+use super::scans::{Event, Scans};
+use super::subjects::{Subject, Subjects};
 use crate::analytics::funnel::Funnel;
 
 /// The clocks of a browser and a server differ, so a request may seem to precede its cause.
@@ -54,8 +55,8 @@ impl Links {
     }
 
     #[inline]
-    fn each(&self, id: Option<&str>, mut take: impl FnMut(u32)) {
-        if let Some(hash) = id.filter(|_| !self.first.is_empty()).map(key_hash)
+    fn each(&self, id: &str, mut take: impl FnMut(u32)) {
+        if let Some(hash) = (!self.first.is_empty()).then(|| key_hash(id))
             && let Some(&(first, has_others)) = self.first.get(&hash)
         {
             take(first);
@@ -67,38 +68,69 @@ impl Links {
     }
 }
 
+/// The actors of the last id that was looked up. Adjacent rows mostly have the same ids.
+#[derive(Default)]
+struct Last {
+    id: Option<String>,
+    actors: Vec<Subject>,
+}
+
+impl Last {
+    #[inline]
+    fn of(&mut self, id: &str, find: impl FnOnce(&mut Vec<Subject>)) -> &[Subject] {
+        if self.id.as_deref() != Some(id) {
+            id.clone_into(self.id.get_or_insert_default());
+            self.actors.clear();
+            find(&mut self.actors);
+        }
+        &self.actors
+    }
+}
+
+/// Links must be complete before they are followed for the first time.
 struct Owners<'a> {
     subjects: &'a Subjects,
     sessions: Links,
     traces: Links,
     jobs: Links,
+    /// For an actor, a session and a trace.
+    last: [Last; 3],
 }
 
 impl Owners<'_> {
     /// Sets `found` to the actors that met an event whose first texts are its actor, session and trace.
-    fn find(&self, event: &Event<'_>, follows_traces: bool, found: &mut Vec<Subject>) {
+    #[inline]
+    fn find(&mut self, event: &Event<'_>, follows_traces: bool, found: &mut Vec<Subject>) {
         found.clear();
-        let mut meet = |one: Subject| {
-            if (one.reached_us - SKEW_US..=one.until_us).contains(&event.at_us) {
-                found.push(one);
+        let mut meet = |all: &[Subject]| {
+            for one in all {
+                if (one.reached_us - SKEW_US..=one.until_us).contains(&event.at_us) {
+                    found.push(*one);
+                }
             }
         };
-        let subjects = self.subjects;
+        let (subjects, [actor, session, trace]) = (self.subjects, &mut self.last);
+        let add = |links: &Links, id, all: &mut Vec<_>| {
+            links.each(id, |number| all.push(subjects.get(number)));
+        };
         // On a shared device, an event with an actor is that actor's alone.
-        match event.text(0).map(|actor| subjects.find(actor)) {
-            Some(Some(own)) => return meet(own),
-            Some(None) => {}
-            None => (self.sessions).each(event.text(1), |number| meet(subjects.get(number))),
+        if let Some(id) = event.text(0) {
+            if let own @ [_] = actor.of(id, |all| all.extend(subjects.find(Some(id)))) {
+                return meet(own);
+            }
+        } else if let Some(id) = event.text(1) {
+            meet(session.of(id, |all| add(&self.sessions, id, all)));
         }
-        if follows_traces {
-            let trace = event.text(2);
-            self.traces.each(trace, |number| meet(subjects.get(number)));
-            self.jobs.each(trace, |number| meet(subjects.get(number)));
+        if follows_traces && let Some(id) = event.text(2) {
+            meet(trace.of(id, |all| {
+                add(&self.traces, id, all);
+                add(&self.jobs, id, all);
+            }));
         }
     }
 
     /// Finds the traces whose root links to a trace of an actor.
-    async fn find_jobs(&mut self, range: Range, scans: &mut Scans<'_>) -> Result<(), QueryError> {
+    async fn find_jobs(&mut self, times: Expr, scans: &mut Scans<'_>) -> Result<(), QueryError> {
         let links = Field::Path(Column::Data.name(), "links".to_owned()).text();
         // Few spans have links, so the other columns are rarely read.
         let has_links = column(Column::Data).like(lit("%links%"));
@@ -110,12 +142,12 @@ impl Owners<'_> {
             let mut bytes = 0;
             for link in Link::all(links) {
                 let add = |actor| bytes += self.jobs.add(trace, actor);
-                self.traces.each(Some(&link.trace_id), add);
+                self.traces.each(&link.trace_id, add);
             }
             bytes
         };
         let texts = vec![column(Column::TraceId), links];
-        scans.events(range, is_job, texts, take).await
+        scans.events(is_job.and(times), texts, take).await
     }
 }
 
@@ -135,30 +167,34 @@ pub(super) async fn add(
         column(Column::TraceId),
     ];
     let [has_actor, has_session, has_trace] = [0, 1, 2].map(|id| ids[id].clone().is_not_null());
-    let mut range = subjects.range();
-    range.from_us = range.from_us.map(|from_us| from_us - SKEW_US);
+    let times = subjects.times(SKEW_US);
     let mut owners = Owners {
         subjects,
         sessions: Links::default(),
         traces: Links::default(),
         jobs: Links::default(),
+        last: Default::default(),
     };
 
     let take = |event: &Event<'_>| {
         let [actor, session] = event.texts();
-        let link = session.zip(actor.and_then(|actor| subjects.find(actor)));
+        let link = session.zip(subjects.find(actor));
         link.map_or(0, |(session, subject)| {
             owners.sessions.add(session, subject.number)
         })
     };
-    let whole = Range {
-        from_us: funnel.range.from_us,
-        ..range
+    let start = Range {
+        to_us: None,
+        ..funnel.range
     };
+    let earlier = (subjects.followed_us).map_or_else(
+        || subjects.until_end(),
+        |before_us| subjects.times(before_us),
+    );
+    let is_link = start.condition().into_iter().fold(earlier, Expr::and);
     scans
         .events(
-            whole,
-            has_actor.clone().and(has_session.clone()),
+            is_link.and(has_actor.clone()).and(has_session.clone()),
             ids[..2].to_vec(),
             take,
         )
@@ -176,10 +212,10 @@ pub(super) async fn add(
     };
     // Skipping every other row would cost a scan more than returning it.
     scans
-        .events(range, has_trace.clone(), ids.clone(), take)
+        .events(has_trace.clone().and(times.clone()), ids.clone(), take)
         .await?;
 
-    owners.find_jobs(range, scans).await?;
+    owners.find_jobs(times.clone(), scans).await?;
 
     let source = scans.source;
     let (is_error, is_slow) = (source.condition(HAS_FAILED)?, source.condition(IS_SLOW)?);
@@ -191,7 +227,7 @@ pub(super) async fn add(
     let take = |event: &Event<'_>| {
         let mut bytes = 0;
         owners.find(event, true, &mut found);
-        for subject in found.iter().filter(|subject| subject.is_sampled) {
+        for subject in &found {
             let version = event.text(RELEASE_TEXTS - 1).unwrap_or_default();
             let label = [service(event), "@", version];
             bytes += features.add(*subject, Kind::Release, &label, event.text(2));
@@ -202,7 +238,11 @@ pub(super) async fn add(
         .is_not_null()
         .and(has_id.clone());
     scans
-        .events(range, has_release, texts[..RELEASE_TEXTS].to_vec(), take)
+        .events(
+            has_release.and(times.clone()),
+            texts[..RELEASE_TEXTS].to_vec(),
+            take,
+        )
         .await?;
 
     let take = |event: &Event<'_>| {
@@ -216,7 +256,7 @@ pub(super) async fn add(
         bytes
     };
     scans
-        .events(range, is_signal.and(has_id), texts, take)
+        .events(is_signal.and(has_id).and(times), texts, take)
         .await
 }
 

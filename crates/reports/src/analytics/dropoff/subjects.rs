@@ -1,52 +1,49 @@
-//! The actors that reached the previous step, and the scans that look at their events.
+//! The actors that reached the previous step, and the times at which they are followed.
 
-use arrow::array::{Array as _, AsArray as _, RecordBatch, StringArray};
-use arrow::datatypes::TimestampMicrosecondType;
+use std::cmp::Reverse;
+
+use arrow::array::{AsArray as _, RecordBatch};
 use datafusion::common::HashMap;
-use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::logical_expr::Expr;
-use datafusion::prelude::{DataFrame, col};
-use futures::TryStreamExt as _;
+use datafusion::prelude::{col, lit};
 use watershed_query::QueryError;
 use watershed_query::analysis::Window;
-use watershed_query::analysis::range::Range;
+use watershed_query::analysis::range::literal;
 use watershed_query::analysis::run::{Analysis as _, total};
-use watershed_query::analysis::source::{EVENTS, HOT, Source};
+use watershed_query::analysis::source::{EVENTS, HOT};
 use watershed_schema::{Column, key_hash};
 
+use super::scans::Scans;
 use crate::analytics::funnel::{ACTOR, Funnel, attempts};
 
+pub(super) const MINUTE_US: i64 = 60_000_000;
 /// An actor that left is followed for at most this long.
-const FOLLOWED_US: i64 = 30 * 60 * 1_000_000;
+pub(super) const FOLLOWED_US: i64 = 30 * MINUTE_US;
+/// A scan skips this many of the longest pauses in which no actor is followed.
+pub(super) const PAUSES_MAX: usize = 24;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Subject {
+    /// That of its id.
+    pub(super) hash: u64,
+    /// Its place in [`Subjects`].
     pub(super) number: u32,
-    /// Bits of the hash of its id, which decide whether it is sampled.
-    lot: u16,
     pub(super) has_left: bool,
-    /// Whether the features that nearly all actors have are counted for it.
-    pub(super) is_sampled: bool,
+    /// Whether it was drawn by chance, and so represents others too.
+    pub(super) is_drawn: bool,
     /// The time of the previous step.
     pub(super) reached_us: i64,
     /// The time of the step, or the end of the wait for it.
     pub(super) until_us: i64,
 }
 
-#[derive(Default)]
-pub(super) struct Subjects {
-    /// By the hash of the id.
-    numbers: HashMap<u64, u32>,
-    all: Vec<Subject>,
-}
-
-impl Subjects {
-    /// Also returns the funnel's count of all events and of hot ones.
-    pub(super) async fn of(
+impl Subject {
+    /// All in the order of their arrival, and the funnel's count of all events and of hot ones.
+    pub(super) async fn all(
         funnel: &Funnel,
         scans: &mut Scans<'_>,
-    ) -> Result<(Self, [u64; 2]), QueryError> {
-        let (mut subjects, mut events, mut hot) = (Self::default(), 0, 0);
+    ) -> Result<(Vec<Self>, [u64; 2]), QueryError> {
+        let (mut all, mut events, mut hot) = (Vec::new(), 0, 0);
         let previous = funnel.rules.steps - 2;
         let window_start = if funnel.rules.window == Window::First {
             0
@@ -64,145 +61,108 @@ impl Subjects {
                 };
                 let deadline_us = times[window_start].saturating_add(funnel.rules.within_us);
                 let went_on_us = times.get(previous + 1).copied();
-                let number = u32::try_from(subjects.all.len()).map_err(QueryError::internal)?;
-                let hash = key_hash(ids.as_string::<i32>().value(row));
-                subjects.numbers.insert(hash, number);
-                subjects.all.push(Subject {
-                    number,
-                    lot: (hash >> 48) as u16,
+                all.push(Self {
+                    hash: key_hash(ids.as_string::<i32>().value(row)),
+                    number: 0,
                     has_left: went_on_us.is_none(),
-                    is_sampled: true,
+                    is_drawn: false,
                     reached_us,
                     until_us: went_on_us.unwrap_or(deadline_us.min(reached_us + FOLLOWED_US)),
                 });
             }
-            Ok(subjects.numbers.allocation_size() + subjects.all.capacity() * size_of::<Subject>())
+            Ok(all.capacity() * size_of::<Self>())
         };
         scans.run(funnel.plan(scans.source)?, take).await?;
-        Ok((subjects, [events, hot]))
+        watershed_memory::request::compute(|| {
+            all.sort_unstable_by_key(|one| (one.reached_us, one.hash));
+        });
+        Ok((all, [events, hot]))
     }
 
-    pub(super) fn find(&self, id: &str) -> Option<Subject> {
-        self.numbers
-            .get(&key_hash(id))
-            .map(|number| self.get(*number))
+    /// 0 if it left, and 1 if it went on.
+    pub(super) fn side(&self) -> usize {
+        usize::from(!self.has_left)
     }
+}
 
-    pub(super) fn find_sampled(&self, id: Option<&str>) -> Option<Subject> {
-        self.find(id?).filter(|subject| subject.is_sampled)
-    }
+/// The actors that are compared.
+pub(super) struct Subjects {
+    /// By the hash of the id.
+    numbers: HashMap<u64, u32>,
+    /// In the order of their arrival.
+    all: Vec<Subject>,
+    /// The limit that a sample has for each.
+    pub(super) followed_us: Option<i64>,
+}
 
-    /// Keeps about `wanted` of each side in the sample, and returns their numbers.
-    pub(super) fn sample(&mut self, wanted: u64) -> [usize; 2] {
-        let (sizes, mut sampled) = (self.sizes(), [0; 2]);
-        for subject in &mut self.all {
-            let side = usize::from(!subject.has_left);
-            subject.is_sampled =
-                u64::from(subject.lot) * (sizes[side] as u64) < wanted << u16::BITS;
-            sampled[side] += usize::from(subject.is_sampled);
+impl Subjects {
+    pub(super) fn new(mut all: Vec<Subject>, followed_us: Option<i64>) -> Self {
+        all.shrink_to_fit();
+        for (one, number) in all.iter_mut().zip(0..) {
+            one.number = number;
+            if let Some(followed_us) = followed_us {
+                one.until_us = one.until_us.min(one.reached_us + followed_us);
+            }
         }
-        sampled
+        let numbers = all.iter().map(|one| (one.hash, one.number)).collect();
+        Self {
+            numbers,
+            all,
+            followed_us,
+        }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.numbers.allocation_size() + size_of_val(&self.all[..])
+    }
+
+    pub(super) fn find(&self, id: Option<&str>) -> Option<Subject> {
+        self.numbers
+            .get(&key_hash(id?))
+            .map(|number| self.get(*number))
     }
 
     pub(super) fn get(&self, number: u32) -> Subject {
         self.all[number as usize]
     }
 
-    /// The numbers of actors that left and that went on.
-    pub(super) fn sizes(&self) -> [usize; 2] {
-        let left = self.all.iter().filter(|one| one.has_left).count();
-        [left, self.all.len() - left]
+    /// A condition for the times until the end of the last wait.
+    pub(super) fn until_end(&self) -> Expr {
+        let end_us = self.all.iter().map(|one| one.until_us).max();
+        end_us.map_or(lit(false), |end_us| {
+            col(Column::Timestamp.name()).lt_eq(literal(end_us))
+        })
     }
 
-    /// From the first arrival at the previous step to the end of the last wait.
-    pub(super) fn range(&self) -> Range {
-        Range {
-            from_us: self.all.iter().map(|one| one.reached_us).min(),
-            to_us: self.all.iter().map(|one| one.until_us).max(),
-            ..Range::default()
-        }
-    }
-}
-
-/// Runs plans over one source, and accounts for what is kept of their rows.
-pub(super) struct Scans<'a> {
-    pub(super) source: &'a Source,
-    held: MemoryReservation,
-}
-
-/// The time and the selected texts of an event.
-pub(super) struct Event<'a> {
-    pub(super) at_us: i64,
-    columns: &'a [&'a StringArray],
-    row: usize,
-}
-
-impl<'a> Event<'a> {
-    #[inline]
-    pub(super) fn text(&self, place: usize) -> Option<&'a str> {
-        let texts = self.columns[place];
-        texts.is_valid(self.row).then(|| texts.value(self.row))
-    }
-
-    pub(super) fn texts<const N: usize>(&self) -> [Option<&'a str>; N] {
-        std::array::from_fn(|place| self.text(place))
-    }
-}
-
-impl<'a> Scans<'a> {
-    pub(super) fn new(source: &'a Source) -> Self {
-        let held =
-            MemoryConsumer::new("answer").register(&source.session.runtime_env().memory_pool);
-        Self { source, held }
-    }
-
-    /// `take` returns the bytes that it has kept since the scan began.
-    async fn run(
-        &mut self,
-        plan: DataFrame,
-        mut take: impl FnMut(&RecordBatch) -> Result<usize, QueryError> + Send,
-    ) -> Result<(), QueryError> {
-        let (memory_bytes, before) = (self.source.memory_bytes, self.held.size());
-        let of = |error| QueryError::of(error, memory_bytes);
-        let mut rows = self.source.rows(plan).await?;
-        while let Some(batch) = rows.try_next().await.map_err(of)? {
-            self.held.try_resize(before + take(&batch)?).map_err(of)?;
-        }
-        Ok(())
-    }
-
-    /// Visits the events of a range that meet a condition. `take` returns the bytes that it adds.
-    pub(super) async fn events(
-        &mut self,
-        range: Range,
-        condition: Expr,
-        texts: Vec<Expr>,
-        mut take: impl FnMut(&Event<'_>) -> usize + Send,
-    ) -> Result<(), QueryError> {
-        let texts = texts.into_iter().enumerate();
-        let texts = texts.map(|(place, text)| text.alias(format!("_text{place}")));
-        let columns = Vec::from_iter(std::iter::once(col(Column::Timestamp.name())).chain(texts));
-        let condition = range.condition().into_iter().fold(condition, Expr::and);
-        let plan = self.source.events.clone().filter(condition);
-        let plan = plan.and_then(|events| events.select(columns));
-        let mut bytes = 0;
-        let take = |rows: &RecordBatch| {
-            let times = rows.column(0).as_primitive::<TimestampMicrosecondType>();
-            let columns = &Vec::from_iter(
-                rows.columns()[1..]
-                    .iter()
-                    .map(|texts| texts.as_string::<i32>()),
-            );
-            for (row, at_us) in times.values().iter().copied().enumerate() {
-                bytes += take(&Event {
-                    at_us,
-                    columns,
-                    row,
-                });
-            }
-            Ok(bytes)
+    /// A condition for at least the times from `before_us` before each arrival to the end of its wait.
+    pub(super) fn times(&self, before_us: i64) -> Expr {
+        let Some(first) = self.all.first() else {
+            return lit(false);
         };
-        self.run(plan.map_err(|error| QueryError::of(error, 0))?, take)
-            .await
+        let (start_us, mut end_us, mut pauses) =
+            (first.reached_us - before_us, first.until_us, Vec::new());
+        for one in &self.all {
+            if one.reached_us - before_us - end_us > MINUTE_US {
+                pauses.push([end_us, one.reached_us - before_us]);
+            }
+            end_us = end_us.max(one.until_us);
+        }
+        pauses.sort_by_key(|[from_us, to_us]| Reverse(to_us - from_us));
+        pauses.truncate(PAUSES_MAX);
+        let mut ends = [&[start_us, end_us], pauses.as_flattened()].concat();
+        ends.sort_unstable();
+        let periods = ends
+            .chunks(2)
+            .map(|ends| between(ends[0], ends[1]))
+            .reduce(Expr::or);
+        // Files are selected by the outer bounds.
+        periods
+            .into_iter()
+            .fold(between(start_us, end_us), Expr::and)
     }
+}
+
+/// A condition for the events between two times, both inclusive.
+pub(super) fn between(from_us: i64, to_us: i64) -> Expr {
+    col(Column::Timestamp.name()).between(literal(from_us), literal(to_us))
 }

@@ -37,7 +37,7 @@ pub(super) struct Funnel {
     /// Explains the loss before the step with this number, from 2. Not together with by.
     #[serde(default)]
     why: u32,
-    /// For why: compares releases and properties in a sample, which needs less memory.
+    /// For why: compares a sample, which is quicker among millions of events.
     #[serde(default)]
     sample: bool,
     #[serde(flatten)]
@@ -159,10 +159,11 @@ fn reasons(dropoff: &DropoffResponse, page: (usize, usize), report: &mut Report)
     report.note(format!(
         "{left} left before this step and {continued} reached it."
     ));
-    if dropoff.share < 1.0 {
+    if let Some(followed_ms) = dropoff.followed_ms {
         report.note(format!(
-            "Except for errors and slow requests, counts are estimated from {:.1} % of them.",
-            100.0 * dropoff.share
+            "Counts are estimated from {:.1} % of them, each followed for {:.0} s.",
+            100.0 * dropoff.share,
+            followed_ms / 1_000.0
         ));
     }
     if dropoff.too_few {
