@@ -61,6 +61,7 @@ def remove(path: Path) -> None:
 def copy(source: Path, target: Path) -> None:
     def copy_file(old: str, new: str) -> None:
         is_immutable = Path(old).is_relative_to(source / "lake") and old.endswith((".parquet", ".avro"))
+        is_immutable |= Path(old).is_relative_to(source / "lake-cache")
         (os.link if is_immutable else shutil.copy2)(old, new)
 
     remove(target)
