@@ -200,12 +200,10 @@ impl Analytics for Engine {
         let (tenant, request) = (tenant.clone(), request.clone());
         self.run_query(|engine| async move {
             let sessions = sessions::Sessions::of(&request, now_us)?;
-            let journeys = &sessions.journeys;
-            let (events, coverage) = engine
-                .analyse(&tenant, now_us, journeys, &journeys.range)
-                .await?;
+            let (counts, labels, coverage) =
+                journeys::count(&sessions, &engine, &tenant, now_us).await?;
             Ok(proto::SessionsResponse {
-                points: sessions.answer(events)?,
+                points: sessions.answer(counts, &labels)?,
                 coverage: Some(coverage),
             })
         })
@@ -220,11 +218,9 @@ impl Analytics for Engine {
         let (tenant, request) = (tenant.clone(), request.clone());
         self.run_query(|engine| async move {
             let paths = paths::Paths::of(&request, now_us)?;
-            let journeys = &paths.journeys;
-            let (events, coverage) = engine
-                .analyse(&tenant, now_us, journeys, &journeys.range)
-                .await?;
-            let (paths, sessions) = paths.answer(events);
+            let (counts, labels, coverage) =
+                journeys::count(&paths, &engine, &tenant, now_us).await?;
+            let (paths, sessions) = paths.answer(&counts, &labels);
             Ok(proto::PathsResponse {
                 paths,
                 sessions,

@@ -1,18 +1,24 @@
 //! The events of each actor in order, cut into sessions. Session counts and paths are made of them.
+//!
+//! If the events do not fit into memory, they are sorted by actor on disk, and counted as they arrive.
 
 use arrow::array::{Array as _, AsArray as _, RecordBatch};
 use arrow::datatypes::{DataType, Int32Type, Int64Type, TimestampMicrosecondType};
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{Expr, cast};
 use datafusion::prelude::{DataFrame, col, lit};
-use watershed_query::QueryError;
 use watershed_query::analysis::range::{self, Range};
-use watershed_query::analysis::run::Analysis;
+use watershed_query::analysis::run::{Analysis, is_spilling};
 use watershed_query::analysis::source::Source;
 use watershed_query::analysis::{Needs, Texts, filter, is_product_event};
-use watershed_schema::Column;
+use watershed_query::{Engine, QueryError};
+use watershed_schema::{Column, TenantId, proto};
 
 use super::step::Step;
+
+const ACTOR: &str = "_actor";
+/// The sorted events that are counted together.
+const PENDING_EVENTS: usize = 256;
 
 /// The events to collect.
 #[derive(Debug)]
@@ -25,24 +31,44 @@ pub(super) struct Journeys {
     pub(super) filters: Vec<String>,
     pub(super) needs: Needs,
     pub(super) range: Range,
+    pub(super) gap_us: i64,
+}
+
+/// A report that counts sessions.
+pub(super) trait Report: Sync {
+    type Counts: Default + Send;
+
+    fn journeys(&self) -> &Journeys;
+
+    /// Those of one actor follow each other. Returns the bytes that this adds.
+    fn add(
+        &self,
+        counts: &mut Self::Counts,
+        actor: u64,
+        session: &[Entry],
+    ) -> Result<usize, QueryError>;
 }
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Entry {
-    pub(super) actor: u32,
+    actor: u32,
     pub(super) at_us: i64,
     shard: i32,
     seq: i64,
-    /// A number of [`Collected::labels`].
+    /// The number of its text.
     pub(super) label: u32,
     pub(super) is_marked: bool,
 }
 
 #[derive(Default)]
-pub(super) struct Collected {
+struct Collected<C> {
+    /// The events that are not counted yet, and their actors.
     entries: Vec<Entry>,
     actors: Texts,
-    pub(super) labels: Texts,
+    labels: Texts,
+    counts: C,
+    counts_bytes: usize,
+    counted_actors: u64,
 }
 
 /// The longest pause within a session.
@@ -50,27 +76,22 @@ pub(super) fn gap_us(text: &str) -> Result<i64, QueryError> {
     range::duration_us("gap", if text.is_empty() { "30m" } else { text })
 }
 
-impl Collected {
-    pub(super) fn sort(&mut self) {
-        (self.entries)
-            .sort_unstable_by_key(|entry| (entry.actor, entry.at_us, entry.shard, entry.seq));
-    }
-
-    /// The sessions, those of one actor together. The entries must be sorted.
-    pub(super) fn sessions(&self, gap_us: i64) -> impl Iterator<Item = &[Entry]> {
-        self.entries.chunk_by(move |one, next| {
-            one.actor == next.actor && next.at_us.saturating_sub(one.at_us) <= gap_us
-        })
-    }
+/// The counts of a report, and the texts of their labels.
+pub(super) async fn count<R: Report>(
+    report: &R,
+    engine: &Engine,
+    tenant: &TenantId,
+    now_us: i64,
+) -> Result<(R::Counts, Texts, proto::Coverage), QueryError> {
+    let counting = Counting(report);
+    let (mut all, coverage) = engine
+        .analyse(tenant, now_us, &counting, &report.journeys().range)
+        .await?;
+    counting.count(&mut all)?;
+    Ok((all.counts, all.labels, coverage))
 }
 
-impl Analysis for Journeys {
-    type Fold = Collected;
-
-    fn needs(&self) -> &Needs {
-        &self.needs
-    }
-
+impl Journeys {
     fn plan(&self, source: &Source) -> Result<DataFrame, QueryError> {
         let is_marked = match &self.marked {
             Some(step) => step.condition(source)?,
@@ -83,7 +104,7 @@ impl Analysis for Journeys {
             .and(self.actor.clone().is_not_null());
         let label = self.label.clone().unwrap_or(lit(ScalarValue::Utf8(None)));
         let columns = [
-            self.actor.clone().alias("_actor"),
+            self.actor.clone().alias(ACTOR),
             col(Column::Timestamp.name()),
             cast(col(Column::Shard.name()), DataType::Int32),
             cast(col(Column::Sequence.name()), DataType::Int64),
@@ -93,10 +114,50 @@ impl Analysis for Journeys {
         let events = source.events.clone().filter(conditions);
         events
             .and_then(|events| events.select(columns.into_iter().chain(Source::row_tallies())))
+            .and_then(|events| {
+                if is_spilling() {
+                    events.sort_by(vec![col(ACTOR)])
+                } else {
+                    Ok(events)
+                }
+            })
             .map_err(|error| QueryError::of(error, 0))
     }
+}
 
-    fn take(&self, all: &mut Collected, rows: &RecordBatch) -> Result<(), QueryError> {
+struct Counting<'a, R>(&'a R);
+
+impl<R: Report> Counting<'_, R> {
+    /// The entries must be all events of their actors.
+    fn count(&self, all: &mut Collected<R::Counts>) -> Result<(), QueryError> {
+        let gap_us = self.0.journeys().gap_us;
+        (all.entries)
+            .sort_unstable_by_key(|entry| (entry.actor, entry.at_us, entry.shard, entry.seq));
+        for own in all.entries.chunk_by(|one, next| one.actor == next.actor) {
+            all.counted_actors += 1;
+            for session in own.chunk_by(|one, next| next.at_us.saturating_sub(one.at_us) <= gap_us)
+            {
+                all.counts_bytes += self.0.add(&mut all.counts, all.counted_actors, session)?;
+            }
+        }
+        all.entries.clear();
+        all.actors = Texts::default();
+        Ok(())
+    }
+}
+
+impl<R: Report> Analysis for Counting<'_, R> {
+    type Fold = Collected<R::Counts>;
+
+    fn needs(&self) -> &Needs {
+        &self.0.journeys().needs
+    }
+
+    fn plan(&self, source: &Source) -> Result<DataFrame, QueryError> {
+        self.0.journeys().plan(source)
+    }
+
+    fn take(&self, all: &mut Self::Fold, rows: &RecordBatch) -> Result<(), QueryError> {
         let actors = rows.column(0).as_string::<i32>();
         let times = rows.column(1).as_primitive::<TimestampMicrosecondType>();
         let shards = rows.column(2).as_primitive::<Int32Type>();
@@ -109,7 +170,14 @@ impl Analysis for Journeys {
         if all.entries.capacity() - all.entries.len() < rows.num_rows() {
             (all.entries).reserve_exact(rows.num_rows().max(all.entries.len() / 8));
         }
+        let is_sorted = is_spilling();
         for row in (0..rows.num_rows()).filter(|row| times.is_valid(*row)) {
+            if is_sorted
+                && all.entries.len() >= PENDING_EVENTS
+                && all.actors.find(actors.value(row)).is_none()
+            {
+                self.count(all)?;
+            }
             all.entries.push(Entry {
                 actor: all.actors.code(actors, row),
                 at_us: times.value(row),
@@ -122,9 +190,9 @@ impl Analysis for Journeys {
         Ok(())
     }
 
-    /// An answer keeps at most one slice for each entry.
-    fn bytes(&self, all: &Collected) -> usize {
+    /// The counts of an entry take about as much as a slice.
+    fn bytes(&self, all: &Self::Fold) -> usize {
         let each = size_of::<Entry>() + size_of::<&[Entry]>();
-        all.entries.capacity() * each + all.actors.size() + all.labels.size()
+        all.entries.capacity() * each + all.actors.size() + all.labels.size() + all.counts_bytes
     }
 }

@@ -2,24 +2,29 @@
 
 use std::cmp::Reverse;
 
+use datafusion::common::HashMap;
 use datafusion::prelude::{coalesce, col, lit, when};
 use watershed_query::QueryError;
 use watershed_query::analysis::field::{self, Actor, Field};
-use watershed_query::analysis::filter;
 use watershed_query::analysis::range::Range;
+use watershed_query::analysis::{Texts, filter};
 use watershed_schema::{Column, EventType, proto};
 
-use super::journeys::{Collected, Entry, Journeys, gap_us};
+use super::journeys::{Entry, Journeys, Report, gap_us};
 use super::statistics::share;
 use super::step::Step;
 use super::{LISTED_MAX, count_or};
 
 const DEPTH_MAX: u32 = 10;
+/// An estimate of the memory of a distinct path.
+const PATH_BYTES: usize = 96;
+
+/// The sessions, by the labels of their path.
+type Counts = HashMap<Box<[u32]>, u64>;
 
 #[derive(Debug)]
 pub(super) struct Paths {
-    pub(super) journeys: Journeys,
-    gap_us: i64,
+    journeys: Journeys,
     is_before: bool,
     depth: usize,
     limit: usize,
@@ -47,11 +52,11 @@ impl Paths {
         let filters = filter::check("filters", &request.filters)?;
         let name = col(Column::EventName.name());
         Ok(Self {
-            gap_us: gap_us(&request.gap)?,
             is_before: request.direction == "before",
             depth: count_or("depth", request.depth, 3, DEPTH_MAX)?,
             limit: count_or("limit", request.limit, 10, LISTED_MAX)?,
             journeys: Journeys {
+                gap_us: gap_us(&request.gap)?,
                 needs: field::needs(&[&actor.field, field], filters.iter().chain(&step.filters)),
                 actor: actor.id,
                 label: Some(match label {
@@ -75,24 +80,20 @@ impl Paths {
     }
 
     /// The paths, and the number of all sessions that have one.
-    pub(super) fn answer(&self, mut all: Collected) -> (Vec<proto::EventPath>, u64) {
-        all.sort();
-        let mut paths = Vec::from_iter(all.sessions(self.gap_us).filter_map(|one| self.path(one)));
-        paths.sort_unstable_by(|one, other| codes(one).cmp(codes(other)));
+    pub(super) fn answer(&self, paths: &Counts, labels: &Texts) -> (Vec<proto::EventPath>, u64) {
         let mut frequent = Vec::new();
-        let labels = |path| codes(path).map(|code| all.labels.text(code).unwrap_or_default());
-        for (at, same) in paths
-            .chunk_by(|one, other| codes(one).eq(codes(other)))
-            .enumerate()
-        {
-            frequent.push((Reverse(same.len() as u64), Vec::from_iter(labels(same[0]))));
+        for (at, (path, sessions)) in paths.iter().enumerate() {
+            let texts = path
+                .iter()
+                .map(|code| labels.text(*code).unwrap_or_default());
+            frequent.push((Reverse(*sessions), Vec::from_iter(texts)));
             if at % self.limit == 0 {
                 frequent.sort();
                 frequent.truncate(self.limit);
             }
         }
         frequent.sort();
-        let total = paths.len() as u64;
+        let total = paths.values().sum();
         let reported = |(Reverse(sessions), labels): (_, Vec<&str>)| proto::EventPath {
             labels: labels.into_iter().map(str::to_owned).collect(),
             sessions,
@@ -109,6 +110,20 @@ impl Paths {
     }
 }
 
-fn codes(path: &[Entry]) -> impl Iterator<Item = u32> {
-    path.iter().map(|entry| entry.label)
+impl Report for Paths {
+    type Counts = Counts;
+
+    fn journeys(&self) -> &Journeys {
+        &self.journeys
+    }
+
+    fn add(&self, paths: &mut Counts, _: u64, session: &[Entry]) -> Result<usize, QueryError> {
+        let before = paths.len();
+        if let Some(path) = self.path(session) {
+            *paths
+                .entry(path.iter().map(|entry| entry.label).collect())
+                .or_default() += 1;
+        }
+        Ok((paths.len() - before) * PATH_BYTES)
+    }
 }

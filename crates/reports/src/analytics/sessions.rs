@@ -5,23 +5,25 @@ use std::collections::BTreeMap;
 use watershed_query::QueryError;
 use watershed_query::analysis::field::{self, Actor, Field};
 use watershed_query::analysis::range::{self, Range};
-use watershed_query::analysis::{filter, percentile};
+use watershed_query::analysis::{Texts, filter, percentile};
 use watershed_schema::proto;
 
-use super::journeys::{Collected, Journeys, gap_us};
+use super::journeys::{Entry, Journeys, Report, gap_us};
 use super::series::{Point, Series};
 use super::statistics::share;
 
 #[derive(Debug)]
 pub(super) struct Sessions {
-    pub(super) journeys: Journeys,
-    gap_us: i64,
+    journeys: Journeys,
     series: Series,
 }
 
+/// By the label and the bucket.
+type Points = BTreeMap<(u32, Option<i64>), Counts>;
+
 #[derive(Default)]
-struct Counts {
-    last_actor: Option<u32>,
+pub(super) struct Counts {
+    last_actor: Option<u64>,
     actors: u64,
     bounces: u64,
     events: u64,
@@ -35,9 +37,9 @@ impl Sessions {
         let filters = filter::check("filters", &request.filters)?;
         let range = range_of!(request, now_us)?;
         Ok(Self {
-            gap_us: gap_us(&request.gap)?,
             series: Series::of(&request.by, &request.every, &range, now_us)?,
             journeys: Journeys {
+                gap_us: gap_us(&request.gap)?,
                 needs: field::needs(&[&actor.field, &request.by], &filters),
                 actor: actor.id,
                 label: by.as_ref().map(Field::text),
@@ -50,22 +52,11 @@ impl Sessions {
 
     pub(super) fn answer(
         &self,
-        mut all: Collected,
+        points: Points,
+        labels: &Texts,
     ) -> Result<Vec<proto::SessionsPoint>, QueryError> {
-        all.sort();
-        let mut points = BTreeMap::<_, Counts>::new();
-        for session in all.sessions(self.gap_us) {
-            let (first, last) = (session[0], session[session.len() - 1]);
-            let bucket = self.series.every.map(|every| every.floor(first.at_us));
-            let counts = points.entry((first.label, bucket)).or_default();
-            counts.actors += u64::from(counts.last_actor.replace(first.actor) != Some(first.actor));
-            counts.bounces += u64::from(session.len() == 1);
-            counts.events += session.len() as u64;
-            (counts.durations_ms).push(last.at_us.saturating_sub(first.at_us) as f64 / 1_000.0);
-            self.series.check_size(points.len())?;
-        }
         let points = points.into_iter().map(|((label, bucket), counts)| Point {
-            group: all.labels.text(label).map(str::to_owned),
+            group: labels.text(label).map(str::to_owned),
             bucket,
             value: counts.reported(),
         });
@@ -76,6 +67,26 @@ impl Sessions {
             ..point.value
         };
         Ok(points.into_iter().map(placed).collect())
+    }
+}
+
+impl Report for Sessions {
+    type Counts = Points;
+
+    fn journeys(&self) -> &Journeys {
+        &self.journeys
+    }
+
+    fn add(&self, points: &mut Points, actor: u64, session: &[Entry]) -> Result<usize, QueryError> {
+        let (first, last) = (session[0], session[session.len() - 1]);
+        let bucket = self.series.every.map(|every| every.floor(first.at_us));
+        let counts = points.entry((first.label, bucket)).or_default();
+        counts.actors += u64::from(counts.last_actor.replace(actor) != Some(actor));
+        counts.bounces += u64::from(session.len() == 1);
+        counts.events += session.len() as u64;
+        (counts.durations_ms).push(last.at_us.saturating_sub(first.at_us) as f64 / 1_000.0);
+        self.series.check_size(points.len())?;
+        Ok(2 * size_of::<f64>())
     }
 }
 

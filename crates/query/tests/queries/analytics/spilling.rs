@@ -132,6 +132,8 @@ async fn analytics() {
     compare!(funnel, { "steps": [{ "event": "a" }, { "event": "b" }], "within": "1d" });
     compare!(cohort, { "anchor": { "event": "a" }, "activity": { "event": "b" }, "periods": 3, "granularity": "day" });
     compare!(track, { "event": "a", "aggregate": "unique" });
+    compare!(sessions, { "gap": "12h", "every": "day", "by": "event_name" });
+    compare!(paths, { "gap": "12h", "event": { "event": "a" } });
 }
 
 #[tokio::test(flavor = "multi_thread")]
