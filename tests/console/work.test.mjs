@@ -191,3 +191,14 @@ test("a deadline stops any view, and Continue gives it the longer one", async (t
   assert.match(await slow("default"), /^({.*"planned":\d.*}\n)+{"status":200}\n\[\n{"found":"slow"}\n]\n$/);
   assert.doesNotMatch(await slow("other"), /slow/);
 });
+
+test("panels that reach the deadline together get a second turn", async (t) => {
+  const node = await slowNode(1500, { query_deadline: "1s" });
+  t.after(node.kill);
+  const panel = { query: { sql }, display: "table" };
+  await node.json("/v1/dashboards/slow", { title: "Slow", panels: [panel, panel] });
+  let turns = 0;
+  const second = page.waitForRequest((request) => request.url().endsWith("/v1/panels") && ++turns === 2);
+  await open(node, "dashboards", { name: "slow", ...RANGE });
+  assert.equal((await second).headers().prefer, "progress");
+});

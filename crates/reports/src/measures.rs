@@ -167,9 +167,10 @@ pub fn releases(search: &str, variables: &Labels) -> Result<String, QueryError> 
     });
     Ok(format!(
         "SELECT first AS time, service, version, 1 AS value FROM (
-           SELECT left(service_name, 100) AS service, left(service_version, 100) AS version, min(timestamp) AS first,
-             row_number() OVER (PARTITION BY left(service_name, 100) ORDER BY min(timestamp)) AS place
-           FROM events WHERE service_version IS NOT NULL{} GROUP BY 1, 2)
+           SELECT left(service_name, 100) AS service, left(service_version, 100) AS version, min(since) AS first,
+             row_number() OVER (PARTITION BY left(service_name, 100) ORDER BY min(since)) AS place
+           FROM (SELECT service_name, service_version, min(timestamp) AS since
+             FROM events WHERE service_version IS NOT NULL{} GROUP BY 1, 2) GROUP BY 1, 2)
          WHERE place > 1 ORDER BY 1 DESC LIMIT {MARKS_MAX}",
         String::from_iter(terms)
     ))
