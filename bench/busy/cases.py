@@ -10,7 +10,7 @@ sample     a share of the events
 dropout    the drop-out report
 search     a summary with a new search, a part of a word, or the slowest traces
 analytics  all product events
-recipe     whatever its SQL selects
+recipe     whatever its SQL or its panels select
 """
 
 import json
@@ -180,6 +180,14 @@ def dropout(client: Client, step: int, is_exact: bool = False) -> Any:
     return client.send("/v1/analytics/dropoff", body=body)["features"]
 
 
+def dashboard(client: Client, name: str) -> Any:
+    board = client.send(f"/v1/dashboards/{name}")
+    lines = client.post("panels", panels=board["panels"], variables={one["name"]: "" for one in board.get("variables", [])})
+    if errors := [result["error"] for line in lines.splitlines() if "error" in (result := json.loads(line))]:
+        raise RuntimeError(errors[0])
+    return lines
+
+
 def lookups() -> Iterator[Case]:
     tree = partial(Client.send, path=f"/v1/traces/{TRACE}/tree", query={"columns": f"{SUMMARY},span_id,session_id"})
     yield Case("trace", "lookup", tree, "LockError", CH_TRACE)
@@ -249,6 +257,8 @@ def searches() -> Iterator[Case]:
     yield Case("facets_of_word", "search", partial(facets, search=USER), "svc", ch_facets(ch_text(USER)))
     yield Case("facets_of_attribute", "search", partial(facets, search=ORG), "svc", ch_facets(CH_ORG))
     yield Case("errors_of_attribute", "search", lambda c: c.get("errors", q=ORG), "LockError", ch_errors(CH_ORG))
+    whole = "is_error AND trace_id IN (SELECT trace_id FROM events WHERE $range AND service_name = 'svc4')"
+    yield Case("traces_of_two_terms", "search", partial(traces, search="service:svc4 is_error:true"), "svc4", ch_traces(whole))
     yield Case("traces_slowest", "search", partial(traces, sort="slowest"), "svc", ch_traces("true", "duration_ms"))
     failed = partial(traces, search="is_error:true", sort="slowest")
     yield Case("traces_slowest_failed", "search", failed, "svc", ch_traces("is_error", "duration_ms"))
@@ -315,6 +325,8 @@ def jaeger() -> Iterator[Case]:
 
 
 def recipes() -> Iterator[Case]:
+    yield Case("dashboard_services", "recipe", partial(dashboard, name="services"), "svc")
+    yield Case("dashboard_product", "recipe", partial(dashboard, name="product"), "Purchase")
     page = (Path(__file__).parents[2] / "docs/use/recipes.md").read_text()
     for title, statement in re.findall(r'^## ([^\n,]+).*?watershed query "(.*?)"$', page, re.MULTILINE | re.DOTALL):
         translated = statement

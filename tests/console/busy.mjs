@@ -4,6 +4,18 @@ import { click, press, startBrowser, visit } from "./support/browser.mjs";
 const { http, from, to, trace, session, user, steps } = JSON.parse(process.argv[2]);
 const { page, close } = await startBrowser();
 
+// A read that reaches its deadline waits for the user.
+await page.exposeFunction("continued", () => console.log("          the next one needed Continue"));
+await page.addInitScript(() =>
+  setInterval(() => {
+    for (const button of document.querySelectorAll("#work button")) {
+      if (button.textContent !== "Continue" || !button.checkVisibility()) continue;
+      button.click();
+      globalThis.continued();
+    }
+  }, 1000),
+);
+
 async function timed(name, act) {
   const began = performance.now();
   const error = await act().catch((error) => error.message.replace(/\s+/g, " ").slice(0, 400));
@@ -30,7 +42,10 @@ await open("compare");
 await timed("the slowest 5%", () => press(page, "Select the slowest 5%"));
 await open("analytics", { step: steps });
 await timed("the drop-out report", () => press(page, `Why did they drop out before ${steps.at(-1)}?`));
-await timed("the same for all actors", () => press(page, "Count all"));
+// Small days are not sampled.
+if (await page.getByRole("button", { name: "Count all" }).count()) {
+  await timed("the same for all actors", () => press(page, "Count all"));
+}
 for (const tab of ["counts", "cohorts", "sessions", "paths"]) await open("analytics", { tab });
 for (const name of ["services", "product"]) await open("dashboards", { name });
 await close();
