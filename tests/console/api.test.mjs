@@ -33,7 +33,18 @@ test("a page preloads the files of its view", async () => {
   assert.equal(new Set(trace).size, trace.length);
   assert(!trace.includes("ui/dialogs.js"), "it is imported on demand");
   assert((await preloads("")).includes("views/overview/view.js"));
-  assert.deepEqual(await preloads("a%22%3E"), ["lib/dom.js", "lib/url.js"]);
+  assert.deepEqual(await preloads("a%22%3E"), [
+    "lib/dom.js",
+    "lib/url.js",
+    "ui/context.js",
+    "lib/api.js",
+    "lib/environment.js",
+    "lib/work.js",
+    "lib/conditions.js",
+    "lib/search.js",
+    "lib/format.js",
+    "lib/time.js",
+  ]);
 });
 
 test("the console reads the same rows from Arrow as from JSON", async () => {
