@@ -38,7 +38,7 @@ pub(crate) fn run(root: &Path, mut arguments: impl Iterator<Item = String>) -> a
         }
     }
     if binary.is_none() {
-        crate::cargo(&["build", "--bin=watershed", "--profile=dist", "--frozen"])?;
+        crate::cargo(&["build", "--bin=watershed", "--release", "--frozen"])?;
     }
     fs::create_dir_all(&out)?;
     let work = tempfile::tempdir_in(&out)?;
@@ -57,7 +57,7 @@ pub(crate) fn run(root: &Path, mut arguments: impl Iterator<Item = String>) -> a
     };
     strip(
         &release,
-        &binary.unwrap_or_else(|| target.join("dist/watershed")),
+        &binary.unwrap_or_else(|| target.join("release/watershed")),
     )?;
 
     let names = [
