@@ -124,7 +124,7 @@ pub struct Config {
     pub shards: u16,
     /// Tenants that are spread over all shards by trace. A tenant stays spread after it is removed from the list.
     pub high_volume_tenants: Vec<String>,
-    /// A tenant gets one shard for each so many events a minute, up to one for each node; 0 turns that off. In a cluster that release 0.1.2 or earlier founded, it applies only if it is set.
+    /// A tenant gets one shard for each so many events a minute, up to one for each node; 0 turns that off. An upgraded cluster may need it set explicitly, as its upgrade notes say.
     pub high_volume_threshold: u64,
     /// Time for which a tenant's rate must last before it gets more shards.
     pub high_volume_grow_after: DurationSetting,
