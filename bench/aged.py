@@ -77,6 +77,8 @@ def erase(binary: str, folder: Path, bucket: Bucket, users: range) -> dict[str, 
             while not deletion.done():
                 waits.append(commit(node))
         written = [path.parent for path in map(Path, list(bucket.written)) if path.name.startswith(("compacted", "settled"))]
+        if not written:
+            sys.exit(f"no file has the users {users}; generate more sessions")
         result |= {"output": deletion.result().decode().strip(), "peak_mib": node.peak_mib()}
         result |= {"files_written": len(written), "partitions_written": len(set(written))}
         return result | {"longest_time_to_commit_s": round(max(waits), 1), "afterwards": node.run(*command, "--dry-run").decode().strip()}
@@ -128,8 +130,8 @@ def main(binary: str, generator: str, root: str, sessions: str = "30") -> None:
             report[name] = everyday(binary, folder, bucket)
             if name == "year":
                 # An id in the middle, which the files' bounds do not rule out.
-                report["one person"] = erase(binary, folder, bucket, range(4_242, 4_243))
-                report["1000 persons"] = erase(binary, folder, bucket, range(1_000, 2_000))
+                report["one person"] = erase(binary, folder, bucket, range(424, 425))
+                report["100 persons"] = erase(binary, folder, bucket, range(500, 600))
                 report["retention"] = retain(binary, folder, bucket)
                 report["retention by type"] = retain_by_type(binary, folder, bucket)
     print_report(report)

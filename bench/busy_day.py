@@ -128,6 +128,7 @@ def select(day: Report, patterns: list[str]) -> list[Case]:
 
 def run(options: argparse.Namespace) -> None:
     day = open_day(options)
+    about = {name: value for name, value in day.items() if name != "paths"}
     selected = select(day, options.only)
     scan_s, others, rows = None, {}, []
     if options.compare:
@@ -150,7 +151,7 @@ def run(options: argparse.Namespace) -> None:
             print_row(case, runs, others.get(case.name, {}), scan_s)
             rows.append({"binary": binary, "case": case.name, "kind": case.kind, "runs": runs, "other": others.get(case.name)})
             if options.json:
-                options.json.write_text(json.dumps({"day": day, "scan_s": scan_s, "rows": rows}, indent=2))
+                options.json.write_text(json.dumps({"day": about, "scan_s": scan_s, "rows": rows}, indent=2))
     for name in ["node", "prepared"]:
         folder.remove(options.folder / name)
 

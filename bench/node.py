@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-WAIT_MAX_S = 900
+WAIT_MAX_S = 3600
 ADDRESSES = ["grpc_addr=127.0.0.1:0", "http_addr=127.0.0.1:0"]
 
 

@@ -4,7 +4,7 @@
 
 Stores 300 000 events in the lake and 100 000 in the hot tier of a temporary node, then sends each
 request in turns to that node and to a copy without the optimization.
-Prints a Markdown table. Fails if a result depends on the setting, or if a statement does not use
+Prints JSON. Fails if a result depends on the setting, or if a statement does not use
 its optimization. Needs Linux.
 """
 
@@ -17,7 +17,7 @@ import time
 import uuid
 from datetime import datetime, timedelta, timezone
 
-from node import Node, serve
+from node import Node, print_report, serve
 
 DAY_EVENTS, LAKE_DAYS, HOT_DAYS, REQUEST_EVENTS = 50_000, 6, 2, 5_000
 RUNS = 40
@@ -129,14 +129,15 @@ def main(binary: str, names: list[str]) -> None:
             for name in names:
                 check_use(node, name)
         shutil.copytree(folder, copy, dirs_exist_ok=True)
-        print("| optimization | on (CPU ms) | off (CPU ms) | off / on |\n|---|---|---|---|")
+        cpu_ms = {}
         for name in names:
             # Cached states would hide the others.
             settings = KEEPING if name == "cached_states" else [*KEEPING, "lake.state_cache=0"]
             without = {"WATERSHED_DISABLED_OPTIMIZATIONS": name}
             with serve(binary, folder, settings) as first, serve(binary, copy, settings, without) as second:
                 on, off = measure([first, second], name)
-            print(f"| `{name}` | {on:.1f} | {off:.1f} | {off / on:.2f} |", flush=True)
+            cpu_ms[name] = {"on": round(on, 2), "off": round(off, 2)}
+        print_report({"cpu_ms": cpu_ms})
 
 
 if __name__ == "__main__":

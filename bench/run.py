@@ -1,125 +1,134 @@
-"""Measures the headline figures, and writes them into the README, `docs/internals/benchmarks.md` and `bench/results`.
+"""Measures all published figures with one binary, keeps them in `bench/results`, and writes them into the pages.
 
-    pip install chdb duckdb
-    python bench/run.py target/release/watershed
+    python bench/run.py BINARY FOLDER [PART ...]
 
-It takes about four minutes, on an otherwise idle Linux machine.
+It measures the named parts, or else those that this binary still lacks. bench/README.md says what it needs.
 """
 
+import argparse
+import hashlib
 import json
+import os
 import re
+import shutil
 import subprocess
 import sys
-import tempfile
+import time
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
-from node import serve
+import publish
+from figures import Json
+from metrics import TARGET
 
-ROOT = Path(__file__).resolve().parent.parent
-NO_ARCHIVING = ["--set=archive_rows=100000000", "--set=flush_interval=1h", "--set=archive_bytes=8GiB"]
-# Arguments of `watershed bench`, which starts its own nodes.
-BENCHES = {
-    "spans": ["ingest", *NO_ARCHIVING],
-    "logs": ["ingest", "--signal=logs", *NO_ARCHIVING],
-    "cluster": ["cluster", "ingest", "--seconds=15"],
-    "tail": ["tail"],
-    "query": ["query", "--events=1000000"],
+NO_ARCHIVING = "--set=archive_rows=100000000 --set=flush_interval=1h --set=archive_bytes=8GiB"
+DAYS = {
+    "day": "busy_day.py {kept}/day {binary} --events=100000000 --compare --as-stored --json={json}",
+    "pods": "busy_day.py {kept}/pods {binary} --series=200000 --compare --as-stored --json={json}",
 }
-# Flags of `compare.py`.
-LAKES = {"events": ["--events=3000000"], "spans": ["--spans", "--events=1000000"]}
-
-Results = dict[str, Any]
-
-
-def output(*command: str | Path) -> Results:
-    print("+", *command, file=sys.stderr)
-    return dict(json.loads(subprocess.check_output(command)))
-
-
-def whole_span(binary: str) -> Results:
-    """The cost of a span from its request to its commit in the lake."""
-    with tempfile.TemporaryDirectory(dir=".") as folder, serve(binary, folder, ["flush_interval=5s"]) as node:
-        result = output(binary, "bench", "otlp-http", f"--endpoint={node.url}/v1/traces", f"--pid={node.pid}", "--settle=20")
-        return result | {"lake": node.lake_size(result["spans"])}
-
-
-def compare(binary: str, flags: list[str]) -> Results:
-    with tempfile.TemporaryDirectory(dir=".") as folder:
-        return output(sys.executable, ROOT / "bench/compare.py", binary, folder, *flags)
-
-
-def measure(binary: str) -> Results:
-    results: Results = {"version": subprocess.check_output([binary, "--version"], text=True).split()[1]}
-    results |= {name: output(binary, "bench", *arguments) for name, arguments in BENCHES.items()}
-    return results | {"whole span": whole_span(binary), "lakes": {name: compare(binary, flags) for name, flags in LAKES.items()}}
-
-
-def table(*rows: list[str]) -> str:
-    return "\n".join("| " + " | ".join(row) + " |" for row in [rows[0], ["---"] * len(rows[0]), *rows[1:]])
+# A quick case of each day, to store it.
+FIRST_CASES = {"day": "events", "pods": "jobs"}
+# Only their counts are published, so they run together while the days are stored.
+COUNTED = {
+    "aged": "aged.py {binary} {target}/debug/examples/aged {work} 4",
+    "r2": "{target}/debug/examples/r2_load {binary} r2 300 25 15",
+    "resume": "resume.py absence {binary} 3000",
+}
+# Each of these runs alone.
+TIMED = DAYS | {
+    "spans": "{binary} bench ingest --until-archived --set=lake.compaction=false",
+    "logs": "{binary} bench ingest --until-archived --set=lake.compaction=false --signal=logs",
+    "hot": "{binary} bench ingest --seconds=5 " + NO_ARCHIVING,
+    "cluster": "{binary} bench cluster ingest --seconds=15",
+    "tail": "{binary} bench tail",
+    "query": "{binary} bench query --events=1000000",
+    "scaling": "scaling.py {binary} --etcd={target}/foreign/kubernetes/bin/etcd --rounds=1 --events=5000000 --only=^(?!saturated)",
+    "saturation": "scaling.py {binary} --rounds=1 --only=^saturated",
+    "files-of-events": "compare.py {binary} {work} --events=3000000",
+    "files-of-spans": "compare.py {binary} {work} --events=1000000 --spans",
+    "attributes": "attributes.py {binary} {work}",
+    "optimizations": "optimizations.py {binary}",
+    "policies": "policies.py {binary} 3",
+    "source-maps": "source_maps.py {binary} {target}/foreign/sentry/node_modules/.bin/esbuild",
+    "rules": "rules.py {binary} --kinds=mixed",
+    "typescript": "typescript.mjs --client={target}/foreign/worker/examples/worker --peers={target}/foreign/node",
+}
+PARTS = COUNTED | TIMED
+INTERPRETERS = {".py": sys.executable, ".mjs": "node"}
 
 
-def origin(results: Results) -> str:
-    machine = results["spans"]["machine"]
-    memory_gib = int(machine["memory"].split()[0]) / 2**20
-    return f"version {results['version']} on {machine['cores']} cores ({machine['cpu']}) with {memory_gib:.0f} GiB"
+def describe(binary: Path) -> Json:
+    """What all parts of a run have in common."""
+    with binary.open("rb") as file:
+        digest = hashlib.file_digest(file, "sha256").hexdigest()
+    return {
+        "version": subprocess.check_output([binary, "--version"], text=True).split()[1],
+        "sha256": digest,
+        "cpu": next(iter(re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())), os.uname().machine),
+        "cores": os.cpu_count(),
+        "memory_gib": round(os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30),
+    }
 
 
-def readme(results: Results) -> str:
-    return (
-        f"**Performance** of {origin(results)}, every acknowledgement after an fsync: "
-        f"{results['whole span']['cpu_us_per_span']['total']:.1f} µs of server CPU per span of 0.9 KB, archiving included, "
-        f"{results['tail']['ack_to_subscriber_ms']['p99']:.0f} ms (p99) from acknowledgement to subscriber, "
-        f"{results['query']['trace_ms']['p99']:.0f} ms (p99) for a trace among a million recent events. "
-        "Method and more figures: [Benchmarks](docs/internals/benchmarks.md)."
-    )
+@dataclass
+class Run:
+    binary: Path
+    folder: Path
+    origin: Json
+
+    def has(self, name: str) -> bool:
+        path = publish.RESULTS / f"{name}.json"
+        return path.exists() and json.loads(path.read_text())["origin"] == self.origin
+
+    def execute(self, name: str, command: str) -> str | None:
+        """Returns the command's JSON, or nothing if it fails."""
+        work, began = self.folder / f"work-{name}", time.monotonic()
+        shutil.rmtree(work, ignore_errors=True)
+        work.mkdir(parents=True)
+        places = {"binary": self.binary, "target": TARGET.resolve(), "kept": self.folder, "work": work, "json": work / "out.json"}
+        words = [word.format_map(places) for word in command.split()]
+        if interpreter := INTERPRETERS.get(Path(words[0]).suffix):
+            words[:1] = [interpreter, str(publish.ROOT / "bench" / words[0])]
+        with (self.folder / f"{name}.log").open("w") as log:
+            has_file = "{json}" in command
+            done = subprocess.run(words, cwd=work, stdout=log if has_file else subprocess.PIPE, stderr=log, text=True, check=False)
+        if done.returncode:
+            print(f"{name}: failed, see {log.name}", flush=True)
+            return None
+        text = places["json"].read_text() if has_file else done.stdout
+        shutil.rmtree(work)
+        print(f"{name}: {time.monotonic() - began:.0f} s", flush=True)
+        return text.replace(str(self.binary), "BINARY").replace(str(self.folder), "FOLDER")
+
+    def measure(self, name: str) -> bool:
+        if (text := self.execute(name, PARTS[name])) is None:
+            return False
+        part = {"origin": self.origin, "command": PARTS[name], "result": json.loads(text)}
+        (publish.RESULTS / f"{name}.json").write_text(json.dumps(part, indent=1) + "\n")
+        return True
 
 
-def headline(results: Results) -> str:
-    spans, whole, query = results["spans"], results["whole span"], results["query"]
-    figures = table(
-        ["measure", "result"],
-        ["CPU per span until it is in the lake", f"{whole['cpu_us_per_span']['total']:.1f} µs"],
-        ["the same on three replicas in all, for a tenant on 16 shards", f"{results['cluster']['result']['server_cpu_us_per_record']:.0f} µs"],
-        ["CPU per span, without archiving", f"{spans['server_cpu_us_per_record']:.1f} µs"],
-        ["CPU per log record, without archiving", f"{results['logs']['server_cpu_us_per_record']:.1f} µs"],
-        ["bytes per span in the hot tier", f"{spans['hot_file_bytes_per_record']:.0f}"],
-        ["bytes per span in the lake", f"{whole['lake']['bytes_per_event']:.0f}"],
-        ["resident memory of an idle node", f"{spans['resident_bytes']['idle'] / 1e6:.0f} MB"],
-        ["acknowledgement to subscriber at 20 000 events/s, p99", f"{results['tail']['ack_to_subscriber_ms']['p99']:.0f} ms"],
-        ["trace lookup among 1 M recent events, p99", f"{query['trace_ms']['p99']:.0f} ms"],
-        ["count by type over them", f"{query['aggregate']['median_ms']:.0f} ms"],
-    )
-    return f"Figures of {origin(results)}:\n\n{figures}"
-
-
-def engines(results: Results) -> str:
-    lakes = results["lakes"]
-    rows = [
-        [lake, f"`{name}`", *(f"{query[key]:.0f}" if key in query else "" for key in ("cpu_ms", "clickhouse_cpu_ms", "duckdb_cpu_ms"))]
-        for lake, report in lakes.items()
-        for name, query in report["queries"].items()
-    ]
-    return table(["lake", "query", "Watershed", f"ClickHouse {lakes['events']['clickhouse']}", f"DuckDB {lakes['events']['duckdb']}"], *rows)
-
-
-def write(page: str, name: str, text: str) -> None:
-    """Replaces the part of a page between two comments."""
-    begin, end = f"<!-- bench/run.py: {name} -->", "<!-- end -->"
-    pattern = f"{re.escape(begin)}.*?{end}"
-    new, count = re.subn(pattern, lambda _: f"{begin}\n{text}\n{end}", (ROOT / page).read_text(), count=1, flags=re.DOTALL)
-    if not count:
-        sys.exit(f"{page} lacks {begin}")
-    (ROOT / page).write_text(new)
-
-
-def main(binary: str) -> None:
-    results = measure(binary)
-    (ROOT / "bench/results/headline.json").write_text(json.dumps(results, indent=2) + "\n")
-    write("README.md", "performance", readme(results))
-    write("docs/internals/benchmarks.md", "headline", headline(results))
-    write("docs/internals/benchmarks.md", "engines", engines(results))
+def main(binary: Path, folder: Path, parts: list[str]) -> None:
+    if unknown := set(parts) - set(PARTS):
+        sys.exit(f"unknown parts: {' '.join(sorted(unknown))}; the parts are {' '.join(PARTS)}")
+    origin = describe(binary)
+    # A day has the prepared states of one binary.
+    run = Run(binary.resolve(), folder.resolve() / origin["sha256"][:8], origin)
+    names = parts or [name for name in PARTS if not run.has(name)]
+    with ThreadPoolExecutor(len(DAYS) + len(COUNTED)) as pool:
+        for name in DAYS.keys() & names:
+            pool.submit(run.execute, f"store-{name}", f"{DAYS[name]} --only={FIRST_CASES[name]}")
+        succeeded = list(pool.map(run.measure, COUNTED.keys() & names))
+    succeeded += [run.measure(name) for name in names if name in TIMED]
+    if not all(succeeded) or not all(map(run.has, PARTS)):
+        sys.exit("some parts have failed or are left, so the pages are unchanged")
+    publish.main(check=False)
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("binary", type=Path)
+    parser.add_argument("folder", type=Path)
+    parser.add_argument("parts", nargs="*", help=" ".join(PARTS))
+    main(**vars(parser.parse_args()))

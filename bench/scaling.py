@@ -120,7 +120,7 @@ def idle(binary: str, shards: int) -> Report:
 
 
 def saturated(binary: str, size: int) -> Report:
-    with cluster(binary, size, [], is_limited=True) as nodes:
+    with cluster(binary, size, ["high_volume_grow_after=0s"], is_limited=True) as nodes:
         senders = start_senders(binary, nodes, ["--seconds=200"])
         # The tenant is spread by the events of a minute.
         time.sleep(70)

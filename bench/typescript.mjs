@@ -1,23 +1,27 @@
 // Events per CPU second of the TypeScript client in Node.js, with its default options, beside Segment's library.
-// Usage: node bench/typescript.mjs [--url NODE] [--peers FOLDER]
-// Build the client with `npm pack` first. FOLDER has `node_modules/@segment/analytics-node`. Without a node, the
+// Usage: node bench/typescript.mjs --client FOLDER [--peers FOLDER] [--url NODE]
+// The folders have `watershed-client` and `@segment/analytics-node` in their `node_modules`. Without a node, the
 // events go over HTTP to a process that discards them, so that no server competes for the processor.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { createRequire } from "node:module";
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { createTrackContext } from "../clients/typescript/dist/index.js";
 
 const SINK = `const server = require("node:http")
   .createServer((request, response) => request.resume().on("end", () => response.end('{"rejected":0,"rejects":[]}')))
   .listen(0, "127.0.0.1", () => console.log(server.address().port));
 process.stdin.resume().on("end", process.exit);`;
 
-const { values } = parseArgs({ options: { url: { type: "string" }, peers: { type: "string" } } });
+const { values } = parseArgs({
+  options: { client: { type: "string", default: "." }, peers: { type: "string" }, url: { type: "string" } },
+});
+const { createTrackContext } = await import(createRequire(`${resolve(values.client)}/`).resolve("watershed-client"));
 const sink = spawn(process.execPath, ["-e", SINK]);
 const { peers, url = `http://127.0.0.1:${Number(await once(sink.stdout, "data"))}` } = values;
 const [ROUND, RUNS] = [5000, 5];
+/** @type {Record<string, number>} */
+const medians = {};
 
 /** @param {number} n */
 const order = (n) => ({ userId: `u${n % 1000}`, orderId: `o-${n}`, total: n / 4, currency: "EUR", items: n % 7, gift: false });
@@ -39,7 +43,7 @@ async function measure(name, events, send, flush) {
     const { user, system } = process.cpuUsage(start);
     rates.push(Math.round((events / (user + system)) * 1e6));
   }
-  console.log(JSON.stringify({ name, median: rates.toSorted((a, b) => a - b)[RUNS >> 1], rates }));
+  medians[name] = rates.toSorted((a, b) => a - b)[RUNS >> 1];
 }
 
 const $ = createTrackContext({ url });
@@ -56,3 +60,4 @@ if (peers) {
   await measure("@segment/analytics-node", 20_000, track, () => segment.flush());
 }
 sink.kill();
+console.log(JSON.stringify({ node: process.versions.node, events_per_cpu_second: medians }));

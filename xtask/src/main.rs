@@ -103,6 +103,10 @@ fn lint() -> anyhow::Result<()> {
         let ruff = prepare::target(&root).join("foreign/python/bin/ruff");
         prepare::run(Command::new(ruff).args(["check", "--no-cache"]).arg(&root))
     })?;
+    steps.run("figures", || {
+        let script = root.join("bench/publish.py");
+        prepare::run(Command::new("python3").arg("-B").arg(script).arg("--check"))
+    })?;
     if std::env::var_os(WRAPPER).is_some_and(|wrapper| wrapper == "clippy-driver") {
         report("clippy runs in the build of the tests");
     } else {
