@@ -29,7 +29,7 @@ use spawned::Spawned;
 
 pub const EXAMPLES: &str = "Examples:
   watershed bench ingest --seconds 30
-  watershed bench ingest --signal logs --compression gzip --json bench/results/logs.json
+  watershed bench ingest --signal logs --compression gzip --json logs.json
   watershed bench source segment
   watershed bench source native --events
   watershed bench tail --rate 20000
