@@ -186,7 +186,7 @@ def node(results: Json) -> str:
             f"{rounded(results['spans']['lake']['seconds_behind_the_last_ack'])} s"
         ),
         "three idle nodes": f"{few} cores with 4 shards, {many} with 128",
-        "one tenant at full speed once it is spread, each node limited to a fifth of a core": f"{three} spans/s on three nodes, {six} on six",
+        "one tenant at full speed, with `high_volume_grow_after=0s` and each node limited to a fifth of a core": f"{three} spans/s on three nodes, {six} on six",
         "acknowledgement to subscriber at 20 000 events/s, p99": f"{rounded(results['tail']['ack_to_subscriber_ms']['p99'])} ms",
         "a trace among a million recent events, p99": f"{rounded(results['query']['trace_ms']['p99'])} ms",
         "start to first write, with five million spans in the log": f"{rounded(start['seconds'])} s, in {start['peak_mib']} MiB",
