@@ -19,6 +19,7 @@ const HELP: &str = "cargo xtask <task>
   rotate   SECONDS: for that long, starts the long tests that passed least recently
   lint     format, tidy, licences, JavaScript, Python, clippy
   tidy     project rules: layers, terms, links
+  doc      builds the API documentation, and fails on a warning
   prepare  installs the gate's programs into the target folder; --all adds those of the long tests
            --system installs Debian's packages on the machine instead, and needs root
   package  packages the client crate and builds its example outside the workspace
@@ -31,6 +32,7 @@ fn main() -> ExitCode {
     let done = match task.as_str() {
         "lint" => lint(),
         "tidy" => tidy(),
+        "doc" => test::document(&root()),
         "prepare" => prepare::task(&root(), std::env::args().skip(2)),
         "test" => test::Options::parse(std::env::args().skip(2))
             .and_then(|options| test::run(&root(), options)),

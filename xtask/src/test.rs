@@ -168,10 +168,10 @@ fn nextest(root: &Path, action: &str, options: Options) -> anyhow::Result<Comman
     Ok(nextest)
 }
 
-fn document(root: &Path) -> anyhow::Result<()> {
+pub(crate) fn document(root: &Path) -> anyhow::Result<()> {
     prepare::run(
         crate::as_from_a_shell()
-            .args(["doc", "--workspace", "--no-deps", "--quiet"])
+            .args(["doc", "--workspace", "--no-deps", "--keep-going", "--quiet"])
             .env("RUSTDOCFLAGS", "-D warnings")
             .current_dir(root),
     )

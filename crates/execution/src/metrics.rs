@@ -1,9 +1,9 @@
 //! PromQL over both tiers (`docs/reference/metrics.md`). Rows are read directly, without a plan.
 //!
-//! A [`source`] is a file or a hot batch. Its cached index has the rows of each metric ([`groups`])
-//! and of each series ([`index`]). [`reader`] finds the rows that a selector needs, [`load`] makes series of
-//! them, and [`listing`] answers from the indexes. [`spans`] has the series that are computed.
-//! The index of a file outlives the cache and the process as [`states`], and so does its [`vocabulary`].
+//! A `source` is a file or a hot batch. Its cached index has the rows of each metric (`groups`)
+//! and of each series (`index`). `reader` finds the rows that a selector needs, `load` makes series of
+//! them, and [`listing`] answers from the indexes. `spans` has the series that are computed.
+//! The index of a file outlives the cache and the process as `states`, and so does its `vocabulary`.
 
 mod columns;
 pub mod evaluate;

@@ -7,7 +7,7 @@
 //! * [`parts`]: groupings, joins and windows, for each part of their keys
 //! * [`partial`]: the first phase of a grouping, for each chunk of rows
 //! * [`sort`]: sorted chunks, which are merged
-//! * [`distinct`]: distinct counts become groupings
+//! * `distinct`: distinct counts become groupings
 
 mod chunks;
 mod distinct;

@@ -3,12 +3,12 @@
 //! **Invariant:** the key of a state has the tenant, the whole computation, the files and the part of
 //! the time range that cuts them. Files never change, so nothing is ever invalidated.
 //!
-//! * [`recipe`]: the computation, without its time range
-//! * [`units`]: the days, hours, files and slices that have a state
-//! * [`gather`]: finds or computes their states
-//! * [`stored`]: a state as bytes
-//! * [`in_use`]: the recipes that are worth computing ahead
-//! * [`ahead`]: the part of that work that is done, also for the built-in views
+//! * `recipe`: the computation, without its time range
+//! * `units`: the days, hours, files and slices that have a state
+//! * `gather`: finds or computes their states
+//! * `stored`: a state as bytes
+//! * `in_use`: the recipes that are worth computing ahead
+//! * `ahead`: the part of that work that is done, also for the built-in views
 
 mod ahead;
 mod gather;

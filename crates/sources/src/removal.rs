@@ -1,6 +1,6 @@
 //! Removes fields from events, with every copy that a source has made of them (`docs/reference/policies.md`).
 //!
-//! [`copies`] lists the copies. A test puts a marker into each field of each source's examples, and
+//! `copies` lists the copies. A test puts a marker into each field of each source's examples, and
 //! fails for a copy that the list lacks.
 
 mod copies;

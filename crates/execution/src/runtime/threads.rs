@@ -4,7 +4,7 @@
 //! own, because they should not queue behind long queries. So has the work before and after a query.
 //!
 //! A thread cannot raise its priority again. So each kind of work has a runtime for each
-//! [`priority`], and a task moves to the other one before it is polled.
+//! `priority`, and a task moves to the other one before it is polled.
 
 use std::any::Any;
 use std::cell::Cell;

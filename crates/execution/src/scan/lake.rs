@@ -1,6 +1,6 @@
 //! The lake side of a scan: the lake selects the files, DataFusion's Parquet source reads them.
 //!
-//! [`source`] restricts every scan to the tenant's rows.
+//! `source` restricts every scan to the tenant's rows.
 
 mod adapter;
 pub(crate) mod buckets;

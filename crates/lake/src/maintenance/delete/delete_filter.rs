@@ -32,7 +32,7 @@ pub enum DeleteFilter {
         /// The same for single tenants.
         of_tenants: BTreeMap<String, Option<i64>>,
         /// Later ends for some event types: of the tenants in `of_tenants`, and under `*` of all
-        /// others. They spare the rows that [persons need](super::links).
+        /// others. They spare the rows that persons need (see `links`).
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         of_types: BTreeMap<String, BTreeMap<String, i64>>,
     },
