@@ -82,7 +82,8 @@ def main(binary: str, folder: Path, days: int, sizes: list[int]) -> None:
         settings = [*SETTINGS, *bucket.settings, "lake.catalog=cluster", "lake.state_cache=0"]
         subprocess.check_output([binary, "restore", backup, f"--data-dir={work / '0'}", *(f"--set={one}" for one in settings)])
         nodes: list[Node] = []
-        first, results, report = free_address(), {}, {}
+        results: dict[str, Any] = {}
+        first, report = free_address(), {}
         for size in [1, *sizes]:
             while len(nodes) < size:
                 address = free_address() if nodes else first

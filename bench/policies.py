@@ -30,7 +30,10 @@ SEARCHES = [
     "service:checkout level:trace",
 ]
 OF_ATTRIBUTES = ["attributes.shop.currency:XXX", "service:checkout attributes.feature.flag:synthetic", "attributes.shop.items:>100"]
-OTHERS = [{"where": "service:gateway", "sample": 0.1}, {"where": "service:payments", "remove": "attributes.http.request.body"}]
+OTHERS: list[dict[str, Any]] = [
+    {"where": "service:gateway", "sample": 0.1},
+    {"where": "service:payments", "remove": "attributes.http.request.body"},
+]
 
 
 def twenty(searches: list[str]) -> list[dict[str, Any]]:

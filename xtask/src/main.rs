@@ -105,6 +105,14 @@ fn lint() -> anyhow::Result<()> {
         let ruff = prepare::target(&root).join("foreign/python/bin/ruff");
         prepare::run(Command::new(ruff).args(["check", "--no-cache"]).arg(&root))
     })?;
+    steps.run("Python's types", || {
+        let mypy = std::path::absolute(prepare::target(&root).join("foreign/python/bin/mypy"))?;
+        prepare::run(
+            Command::new(mypy)
+                .arg("--cache-dir=/dev/null")
+                .current_dir(&root),
+        )
+    })?;
     steps.run("figures", || {
         let script = root.join("bench/publish.py");
         prepare::run(Command::new("python3").arg("-B").arg(script).arg("--check"))
