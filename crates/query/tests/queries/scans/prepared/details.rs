@@ -1,11 +1,15 @@
 //! Web vitals, and the places and persons of errors.
 
+use std::sync::Arc;
+
 use serde_json::{Value, json};
+use watershed_query::{Engine, Limits};
 use watershed_reports::errors::Marks;
 use watershed_reports::people::PersonsWanted;
-use watershed_schema::{BatchBuilder, Column};
+use watershed_reports::prepared;
+use watershed_schema::{BatchBuilder, Column, Placeholders, TenantId};
 
-use super::{END_US, HOUR_US, Shop, TRACES, groups, reader, selection, trace};
+use super::{END_US, HOUR_US, Hot, LIMITS, SHARD, Shop, TRACES, groups, reader, selection, trace};
 
 fn add(batch: &mut BatchBuilder, tenant: &str, n: i64, kind: &str, texts: &[(Column, &str)]) {
     batch.row(None, |row| {
@@ -85,6 +89,44 @@ async fn prepared_vitals_equal_those_of_a_search_and_are_erased() {
         }
         shop.erase("u850").await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn vitals_whose_labels_do_not_fit_into_memory_are_counted() {
+    let hot = Arc::<Hot>::default();
+    for part in 0..40 {
+        let mut batch = BatchBuilder::new(TenantId::default(), 0);
+        for n in 0..500 {
+            let view = format!("{part} {n}");
+            let texts = [
+                (Column::VitalName, "LCP"),
+                (Column::SpanId, &view),
+                (Column::DeviceType, &format!("{view:x<1000}")),
+            ];
+            add(&mut batch, "default", n, "vital", &texts);
+        }
+        hot.push(SHARD, Arc::new(batch.finish().unwrap()));
+    }
+    let [small, large] = [24 << 20, 512 << 20].map(|memory_bytes| {
+        let limits = Limits {
+            memory_bytes,
+            ..LIMITS
+        };
+        reader(&Engine::new(Arc::clone(&hot) as _, None, limits))
+    });
+    let statements = prepared::statements(END_US, &Placeholders::default()).unwrap();
+    let packed = statements.iter().find(|sql| sql.contains("_final_vitals"));
+    let count = format!("SELECT count(*) AS n FROM ({})", packed.unwrap());
+    assert!(small.select::<Value>(count.clone()).await.is_err());
+    assert_eq!(large.select::<Value>(count).await.unwrap()[0]["n"], 20_000);
+
+    let all = selection("", 0);
+    let figures = json!(small.web_vitals(&all, None, None).await.unwrap());
+    assert_eq!(figures["groups"][0]["figures"][0]["samples"], 20_000);
+    assert_eq!(
+        figures,
+        json!(large.web_vitals(&all, None, None).await.unwrap())
+    );
 }
 
 /// A request names its user, and the job that fails in two of three traces does not.
