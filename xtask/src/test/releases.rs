@@ -14,8 +14,12 @@ const NEED_BINARIES: &str = "(test(#operations::rolling::*)
     | test(=operations::keys::long::key_committed_by_released_nodes_applies_after_their_upgrade)
     | test(=scripts::bugs_upgrade)
     | test(=scripts::policy_upgrade)
+    | test(=scripts::words_upgrade)
     | test(=queries::long::statements_have_the_results_of_each_release)
     | test(=scripts::long::usage_upgrade)
+    | test(=promql::random::long::files_of_the_release_answer_as_in_prometheus)
+    | test(=operations::long::retries::retry_after_an_upgrade_is_stored_once)
+    | test(=operations::catalog::long::tables_move_from_a_shared_catalog_file_of_the_last_release)
     | test(=lake::r2::long::tables_of_each_release_are_continued)
     | test(#long::upgrade::*) & binary(kubernetes)";
 /// A lake of a million rows, too large for the repository.
