@@ -70,6 +70,8 @@ pub(crate) fn run(root: &Path, options: Options) -> anyhow::Result<()> {
     let mut runner = nextest(root, "run", options)?;
     runner.args(["--no-fail-fast", "-E", &runnable(&missing)]);
     runner.args((!options.ci).then_some("--retries=0"));
+    let readers = list(root, options, &releases::readers())?;
+    runner.env("TEST_RELEASE_READERS", readers.join("\n"));
     let threads = std::thread::available_parallelism()?.get() * TESTS_PER_CORE;
     if std::env::var_os("NEXTEST_TEST_THREADS").is_none() {
         runner.arg(format!("--test-threads={threads}"));

@@ -26,6 +26,11 @@ const NEED_BINARIES: &str = "(test(#operations::rolling::*)
 const BOUNDS_SAMPLE: &str = "data-format-1-bounds.tar.zst";
 const NEED_BOUNDS_SAMPLE: &str = "test(#lake::lake_compat::repair::*)";
 
+/// The filter for all tests that read the folder of releases.
+pub(super) fn readers() -> String {
+    format!("{NEED_BINARIES} | {NEED_BOUNDS_SAMPLE}")
+}
+
 /// `TEST_RELEASES`, or the folder beside the checkout if it exists, or one in the target folder.
 pub(super) fn folder(root: &Path) -> std::io::Result<PathBuf> {
     let named = std::env::var_os("TEST_RELEASES").map(PathBuf::from);
