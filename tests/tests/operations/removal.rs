@@ -38,6 +38,13 @@ async fn removed_node_ends_its_streams_and_exits() {
         &staying.get("/metrics").body,
         "watershed_cluster_nodes{state=\"removed\"} 1",
     );
+    assert_contains(
+        &staying.cli(&["cluster", "remove", "1"], 0),
+        "removed node 1",
+    );
+    for command in ["add", "drain"] {
+        assert_contains(&staying.cli(&["cluster", command, "1"], 1), "was removed");
+    }
     send(staying, 1).await;
     assert_stored_once(staying, 2).await;
 }

@@ -273,7 +273,13 @@ impl Operator {
         let invalid = |reason: &str| Err(OperatorError::Invalid(format!("node: {node} {reason}")));
         match health.view.nodes.get(&node) {
             None => return invalid("is not known"),
-            Some(known) if known.state == NodeState::Removed => return invalid("was removed"),
+            Some(known) if known.state == NodeState::Removed => {
+                return match state {
+                    // A retry, or the cluster has removed a replaced node first.
+                    NodeState::Removed => Ok(()),
+                    NodeState::Active | NodeState::Draining => invalid("was removed"),
+                };
+            }
             Some(_) => {}
         }
         let groups: Vec<_> = health
