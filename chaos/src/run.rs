@@ -185,6 +185,9 @@ impl Run<'_> {
         self.cluster.heal()?;
         self.note(settle::whole(&self.cluster, 1).await).await;
         self.note(settle::writable(shared, workload).await).await;
+        if self.scenario.load.has_absences {
+            self.note(settle::resumed_from_lake(workload).await).await;
+        }
         workload.stop_senders().await;
         self.note(settle::quiet(&self.cluster, workload).await)
             .await;

@@ -20,6 +20,8 @@ const WRITES_MAX: Duration = Duration::from_secs(60);
 const QUIET_MAX: Duration = Duration::from_secs(90);
 /// Longest until everything is in the lake.
 const ARCHIVED_MAX: Duration = Duration::from_secs(120);
+/// Longest until a deletion has trimmed a log past an absent subscriber.
+const TRIMMED_MAX: Duration = Duration::from_secs(120);
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
 
 /// Waits for `done`; what is not yet so, when it never comes.
@@ -174,4 +176,22 @@ pub async fn read_all(
         }
     }
     Ok(reads)
+}
+
+/// Waits until a subscriber has resumed from the lake. Only a deletion trims the logs so early,
+/// and on a busy machine none may get that far while the faults last.
+pub(crate) async fn resumed_from_lake(workload: &Workload) -> anyhow::Result<()> {
+    until(
+        "a subscriber resumes from the lake",
+        TRIMMED_MAX,
+        async || {
+            let mut subscribers = workload.subscribers().iter();
+            anyhow::ensure!(
+                subscribers.any(|followed| followed.resumed_from_lake() > 0),
+                "no log was trimmed past an absent subscriber"
+            );
+            Ok(())
+        },
+    )
+    .await
 }
