@@ -130,6 +130,11 @@ impl Heart {
         }
         let successor = liveness::successor(&self.raft.metrics().borrow_watched());
         if let Some(to) = successor {
+            tracing::warn!(
+                stalled_for = ?self.writes.stalled_for(),
+                "writes wait for the disk: asking node {to} to lead {}",
+                crate::group_name(self.group)
+            );
             drop(self.raft.trigger().transfer_leader(to.0).await);
         }
     }

@@ -76,6 +76,7 @@ async fn hanging_disk_fails_no_request() {
     .await;
     until("it is unready", async || sick.get("/readyz").status == 503).await;
     assert_contains(&sick.get("/readyz").body, "is full or hangs");
+    assert_contains(&sick.log(), "writes wait for the disk: asking node");
     std::fs::remove_file(&switch).expect("removed");
     until("it is ready", async || sick.get("/readyz").status == 200).await;
     assert_stored_once(sick, batches).await;
