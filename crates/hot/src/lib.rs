@@ -15,6 +15,7 @@ mod reader;
 mod scan;
 mod space;
 mod store;
+mod truncate;
 mod writer;
 
 pub use error::HotError;

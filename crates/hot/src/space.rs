@@ -3,7 +3,8 @@
 //! Under steady load new entries reuse the pages that trimming frees, and nothing happens here. When
 //! more than a fifth of the file is free, it shrinks in small steps between writes. For each page,
 //! SQLite may search all free ones, so gigabytes can take minutes. After many slow steps the file is
-//! therefore rebuilt, or if it is too large for that, the steps are spaced.
+//! therefore rebuilt, or if it is too large for that, the steps are spaced. The released
+//! end of the file is cut off in steps too.
 //!
 //! A checkpoint needs space for a second copy of the write-ahead log, and one that fails keeps the
 //! space it has taken. On a nearly full disk the log is therefore kept short, and a checkpoint runs
@@ -11,7 +12,7 @@
 //!
 //! Purged rows stay in free pages and in the write-ahead log. After a deletion the file is therefore
 //! scrubbed: it is rebuilt, or if it is too large for that, all free pages are released. A
-//! checkpoint then truncates the write-ahead log.
+//! scrub ends when their space is cut off and the write-ahead log is truncated.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -21,6 +22,7 @@ use rusqlite::config::DbConfig;
 use watershed_schema::Lsn;
 
 use crate::file::Files;
+use crate::truncate::{self, CUT_BYTES};
 use crate::{HotError, meta};
 
 /// A disk with less free space is nearly full.
@@ -33,19 +35,17 @@ const CHECKPOINT_BYTES: u64 = 16 << 20;
 const STEP_BYTES_MAX: u64 = 2 << 20;
 /// Its time. A step that takes all of it is slow.
 const STEP_TIME: Duration = Duration::from_millis(20);
-/// A rebuild cuts the whole file at once, which appends wait for, so this many slow steps come first.
+/// Appends wait for a whole rebuild, so this many slow steps come first.
 const SLOW_STEPS_MAX: u32 = 500;
 /// The pause after each further step, unless a deletion or a full disk waits for it.
 const SLOW_STEP_PAUSE: Duration = Duration::from_millis(180);
-/// The released space at which the file is cut, which takes the file system a time in proportion.
-const CUT_BYTES: u64 = 64 << 20;
 /// A file is rebuilt in memory, and only if it holds no more than this.
 const REBUILD_BYTES_MAX: u64 = 64 << 20;
 /// The longest wait of a checkpoint for readers.
 const READER_WAIT: Duration = Duration::from_millis(50);
 const BUSY_WAIT: Duration = Duration::from_secs(5);
-/// The pause after a scrub that found no space, or readers in its way.
-const SCRUB_RETRY: Duration = Duration::from_secs(1);
+/// The pause after a scrub or a cut that found no space, or readers in its way.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// Name in `meta` of the last entry of which nothing remains.
 const SCRUBBED: &str = "hot.scrubbed";
 
@@ -59,6 +59,8 @@ pub(crate) struct Space {
     /// Since the file began to shrink.
     slow_steps: u32,
     stepped_at: Instant,
+    /// When the next part of the released space is cut off.
+    cut_at: Option<Instant>,
     /// The entries up to which the file is to be scrubbed once they are purged.
     scrubs: BTreeSet<Lsn>,
     /// The last of them that is in no page any more, but may be in the write-ahead log.
@@ -67,7 +69,8 @@ pub(crate) struct Space {
 }
 
 impl Space {
-    pub(crate) fn new(files: Files) -> Self {
+    pub(crate) fn new(connection: &Connection, files: Files) -> Self {
+        truncate::limit(connection);
         Self {
             files,
             is_tight: None,
@@ -75,6 +78,7 @@ impl Space {
             step_time: STEP_TIME,
             slow_steps: 0,
             stepped_at: Instant::now(),
+            cut_at: None,
             scrubs: BTreeSet::new(),
             released: None,
             scrub_at: Instant::now(),
@@ -86,7 +90,8 @@ impl Space {
         if self.is_shrinking {
             return Some(self.step_pause());
         }
-        (!self.scrubs.is_empty()).then_some(SCRUB_RETRY)
+        (self.cut_at.map(|at| at.duration_since(Instant::now())))
+            .or((!self.scrubs.is_empty()).then_some(RETRY_PAUSE))
     }
 
     fn step_pause(&self) -> Duration {
@@ -104,7 +109,7 @@ impl Space {
     /// Does a bounded amount of work. A failure changes no data; the next purge tries again.
     pub(crate) fn step(&mut self, connection: &Connection, has_purged: bool) {
         if let Err(error) = self.try_step(connection, has_purged) {
-            self.is_shrinking = false;
+            (self.is_shrinking, self.cut_at) = (false, None);
             if error != HotError::DiskFull {
                 tracing::warn!(file = %self.files.main.display(), %error, "cannot shrink the file");
             }
@@ -133,17 +138,23 @@ impl Space {
             }
             let free = number(connection, "freelist_count")?;
             self.is_shrinking |= is_tight || free > number(connection, "page_count")? / 5;
+            // A restart or a failure may have interrupted the cuts.
+            if self.released_bytes(connection)? > 0 {
+                self.cut_at.get_or_insert_with(Instant::now);
+            }
         }
         if self.is_shrinking && self.stepped_at.elapsed() >= self.step_pause() {
             self.is_shrinking = self.shrink(connection)?;
-            let bytes = number(connection, "page_count")? * number(connection, "page_size")?;
-            if !self.is_shrinking || self.files.main_bytes() > bytes + CUT_BYTES {
-                self.checkpoint(connection)?;
+            if !self.is_shrinking || self.released_bytes(connection)? + STEP_BYTES_MAX > CUT_BYTES {
+                self.cut_at.get_or_insert_with(Instant::now);
             }
         }
-        let has_scrubs = !self.scrubs.is_empty() && !self.is_shrinking;
+        if self.cut_at.is_some_and(|at| at <= Instant::now()) {
+            self.cut(connection)?;
+        }
+        let has_scrubs = !self.scrubs.is_empty() && !self.is_shrinking && self.cut_at.is_none();
         if has_scrubs && (has_purged || Instant::now() >= self.scrub_at) {
-            self.scrub_at = Instant::now() + SCRUB_RETRY;
+            self.scrub_at = Instant::now() + RETRY_PAUSE;
             self.scrub(connection)?;
         }
         Ok(())
@@ -166,7 +177,7 @@ impl Space {
             }
             self.released = Some(purged);
         }
-        if self.checkpoint(connection)? {
+        if self.cut(connection)? {
             meta::put(connection, SCRUBBED, &purged.0.to_le_bytes())?;
             self.scrubs.retain(|lsn| *lsn > purged);
         }
@@ -218,9 +229,45 @@ impl Space {
         Ok((1..free).contains(&number(connection, "freelist_count")?))
     }
 
-    /// Moves the write-ahead log into the file and truncates both; `false` if space is short or readers are in the way.
+    /// The length of the file after its last page, if it can be cut in steps.
+    fn released_bytes(&self, connection: &Connection) -> Result<u64, HotError> {
+        if number(connection, "auto_vacuum")? == 0 {
+            return Ok(0);
+        }
+        Ok((self.files.main_bytes()).saturating_sub(page_bytes(connection)?))
+    }
+
+    /// Cuts off some released space; `true` if none is left and the write-ahead log is empty.
+    fn cut(&mut self, connection: &Connection) -> Result<bool, HotError> {
+        let is_empty = self.checkpoint(connection)?;
+        self.cut_at = None;
+        if self.released_bytes(connection)? == 0 {
+            return Ok(is_empty);
+        }
+        if is_empty {
+            // The next checkpoint cuts the file only if a transaction has released a page.
+            let transaction = connection.unchecked_transaction()?;
+            connection.execute_batch(
+                "INSERT INTO meta SELECT 'hot.spare', zeroblob(page_size) FROM pragma_page_size;
+                DELETE FROM meta WHERE key = 'hot.spare'",
+            )?;
+            connection.pragma(None, "incremental_vacuum", 1, |_| Ok(()))?;
+            transaction.commit()?;
+        }
+        self.cut_at = Some(
+            Instant::now()
+                + if is_empty {
+                    Duration::ZERO
+                } else {
+                    RETRY_PAUSE
+                },
+        );
+        Ok(false)
+    }
+
+    /// Moves the write-ahead log into the file and truncates it; `false` if space is short or readers are in the way.
     fn checkpoint(&self, connection: &Connection) -> Result<bool, HotError> {
-        let bytes = number(connection, "page_count")? * number(connection, "page_size")?;
+        let bytes = page_bytes(connection)?;
         if bytes.saturating_sub(self.files.main_bytes()) > self.files.available_bytes() {
             return Ok(false);
         }
@@ -231,6 +278,10 @@ impl Space {
         connection.busy_timeout(BUSY_WAIT)?;
         Ok(!is_busy?)
     }
+}
+
+fn page_bytes(connection: &Connection) -> rusqlite::Result<u64> {
+    Ok(number(connection, "page_count")? * number(connection, "page_size")?)
 }
 
 fn number(connection: &Connection, pragma: &str) -> rusqlite::Result<u64> {
@@ -246,12 +297,12 @@ mod tests {
         let connection = Connection::open(path).unwrap();
         let statements = format!(
             "PRAGMA auto_vacuum = INCREMENTAL; PRAGMA journal_mode = WAL; PRAGMA synchronous = OFF;
-            CREATE TABLE log (payload);
-            INSERT INTO log VALUES (zeroblob(30000000)), (zeroblob({kept_bytes}));
+            CREATE TABLE log (payload); CREATE TABLE meta (key PRIMARY KEY, value) WITHOUT ROWID;
+            INSERT INTO log VALUES (zeroblob(80000000)), (zeroblob({kept_bytes}));
             DELETE FROM log WHERE rowid = 1"
         );
         connection.execute_batch(&statements).unwrap();
-        let mut space = Space::new(Files::of(path));
+        let mut space = Space::new(&connection, Files::of(path));
         space.step_time = Duration::ZERO;
         space.step(&connection, true);
         for _ in 0..SLOW_STEPS_MAX {
@@ -263,12 +314,61 @@ mod tests {
         (connection, space)
     }
 
-    #[test]
-    fn file_that_shrinks_slowly_is_rebuilt() {
-        let folder = tempfile::tempdir().unwrap();
-        let (_connection, space) = shrink_slowly(&folder.path().join("shard.db"), 1 << 20);
-        assert_eq!((space.pause(), space.slow_steps), (None, 0));
+    /// Appends a row before each step. No step cuts more than its share, and no scrub ends before the last.
+    fn assert_is_cut_in_steps(connection: &Connection, space: &mut Space) {
+        assert!(space.files.main_bytes() > 2 * CUT_BYTES);
+        let mut rows = 1;
+        while space.pause().is_some() {
+            assert!(rows < 10);
+            assert_eq!(meta::lsn(connection, SCRUBBED), Ok(None));
+            let before = space.files.main_bytes();
+            (connection.execute_batch("INSERT INTO log VALUES (randomblob(20000))")).unwrap();
+            rows += 1;
+            space.step(connection, false);
+            assert!(space.files.main_bytes() + CUT_BYTES >= before);
+        }
         assert!(space.files.main_bytes() + space.files.wal_bytes() < 2 << 20);
+        let check = "SELECT *, (SELECT count(*) FROM log) FROM pragma_integrity_check";
+        let found = connection.query_row(check, [], |row| row.try_into());
+        assert_eq!(found, Ok(("ok".to_owned(), rows)));
+    }
+
+    #[test]
+    fn file_that_shrinks_slowly_is_rebuilt_and_cut_in_steps() {
+        let folder = tempfile::tempdir().unwrap();
+        let (connection, mut space) = shrink_slowly(&folder.path().join("shard.db"), 1 << 20);
+        assert_eq!(space.slow_steps, 0);
+        assert_is_cut_in_steps(&connection, &mut space);
+    }
+
+    #[test]
+    fn cuts_go_on_after_a_restart_and_a_scrub_waits_for_them() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("shard.db");
+        drop(shrink_slowly(&path, 1 << 20));
+        let connection = Connection::open(&path).unwrap();
+        meta::put(&connection, meta::PURGED, &1_u64.to_le_bytes()).unwrap();
+        let mut space = Space::new(&connection, Files::of(&path));
+        space.request_scrub(Lsn(1));
+        space.step(&connection, true);
+        assert_is_cut_in_steps(&connection, &mut space);
+        assert_eq!(meta::lsn(&connection, SCRUBBED), Ok(Some(Lsn(1))));
+    }
+
+    #[test]
+    fn cuts_pause_for_a_reader() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("shard.db");
+        let (connection, mut space) = shrink_slowly(&path, 1 << 20);
+        let reader = Connection::open(&path).unwrap();
+        reader.execute_batch("BEGIN").unwrap();
+        meta::get(&reader, SCRUBBED).unwrap();
+        let start = Instant::now();
+        space.step(&connection, false);
+        assert!(space.cut_at >= Some(start + RETRY_PAUSE));
+        drop(reader);
+        space.cut_at = Some(start);
+        assert_is_cut_in_steps(&connection, &mut space);
     }
 
     #[test]

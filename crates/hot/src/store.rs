@@ -83,7 +83,7 @@ impl Store {
         let next_seq = reader::next_seq(&connection)?;
         let queue = Arc::new(Queue::new(options.queue_bytes_max));
         let files = Files::of(path);
-        let space = Space::new(files.clone());
+        let space = Space::new(&connection, files.clone());
         let of_thread = Arc::clone(&queue);
         let writer = std::thread::Builder::new()
             .name("hot-writer".to_owned())
