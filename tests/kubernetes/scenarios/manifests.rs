@@ -25,6 +25,22 @@ fn every_command_of_the_manual_is_in_a_scenario() {
     }
 }
 
+/// kubectl awaits deleted pods in turn, by name. If one is replaced just as its turn begins,
+/// kubectl waits for the end of its successor.
+#[test]
+fn manual_deletes_one_pod_per_call_of_kubectl() {
+    let commands = String::from_iter(readme::sections().into_values());
+    let deletions = Vec::from_iter(commands.lines().filter(|line| line.contains("delete pod")));
+    assert_ne!(deletions.len(), 0);
+    for line in deletions {
+        let pod = line.split_once("delete pod watershed-");
+        assert!(
+            pod.is_some_and(|(_, number)| number.parse::<u8>().is_ok()),
+            "{line}"
+        );
+    }
+}
+
 /// Kustomize cannot put a file into an object, so the component has a copy.
 #[test]
 fn prometheus_rule_has_the_alerts() {
