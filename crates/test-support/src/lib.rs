@@ -2,6 +2,7 @@
 
 #![allow(clippy::missing_errors_doc, reason = "tests unwrap them")]
 
+pub mod clock;
 pub mod commit_port;
 pub mod compaction;
 pub mod iceberg_reader;
