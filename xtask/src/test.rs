@@ -22,7 +22,8 @@ use prerequisites::Missing;
 /// Most tests wait for timers and elections more than they compute.
 const TESTS_PER_CORE: usize = 2;
 /// The examples that tests run. `--all` and `--ci` also build the others, and the benchmarks.
-const EXAMPLES: [&str; 7] = [
+const EXAMPLES: [&str; 8] = [
+    "erase",
     "manage",
     "publish",
     "query",

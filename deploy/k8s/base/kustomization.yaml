@@ -22,4 +22,4 @@ configMapGenerator:
         app.kubernetes.io/name: watershed
 images:
   - name: watershed
-    newTag: 0.1.4
+    newTag: 0.1.5

@@ -221,8 +221,8 @@ fn no_first_step_locks_the_reader_out() {
 }
 
 /// They stand for programs that were written against a release, so they must compile and run as they
-/// were. Show or test a new API in a new file. `client::typescript` and `ingest::worker_example` run
-/// those in TypeScript.
+/// were. Show or test a new API in a new file. `client::typescript` and the tests with `worker` in
+/// their names run those in TypeScript.
 #[test]
 fn programs_for_the_released_clients_are_unchanged() {
     let released = [
@@ -244,6 +244,12 @@ fn programs_for_the_released_clients_are_unchanged() {
             "tests/foreign/released_worker/src/watershed.ts",
             0x04bf_c930,
         ),
+        // 0.1.4
+        ("crates/client/examples/erase.rs", 0x4fa3_ef6f),
+        ("examples/worker/src/cart.ts", 0x028f_5adb),
+        ("examples/worker/src/shop.ts", 0x1edc_81cf),
+        ("examples/worker/src/tail.ts", 0x6e56_7dc2),
+        ("examples/worker/src/watershed.ts", 0xacbe_db20),
     ];
     for (file, checksum) in released {
         let source = std::fs::read(format!("{ROOT}/{file}")).unwrap();
@@ -255,7 +261,7 @@ fn programs_for_the_released_clients_are_unchanged() {
 fn examples_of_the_released_client_run() {
     let script = format!(
         "cd {:?}; ./publish; ./query; ./trace $(watershed send 2>&1 | grep -oE '[0-9a-f]{{32}}')
-        ./manage; head -1 <(./subscribe)",
+        ./manage; ./erase; head -1 <(./subscribe)",
         target().join("debug/examples")
     );
     let output = run(&script).unwrap();
@@ -268,6 +274,8 @@ fn examples_of_the_released_client_run() {
         "map: app.js of 1.4.0",
         "deleted maps: 1",
         "running deletions: 0",
+        "the tenant's rule adds loss: true",
+        "erased the text",
     ] {
         assert!(output.contains(expected), "{expected}: {output}");
     }

@@ -113,7 +113,7 @@ mod long {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn tables_of_each_release_are_continued() {
-        for commit in ["0ec39cf", "6210f52", "6d4bc65", "7679caa"] {
+        for commit in ["0ec39cf", "6210f52", "6d4bc65", "7679caa", "0866123"] {
             let (r2, dir) = (R2::start().await, tempfile::tempdir().unwrap());
             let binary = released::binary(commit, dir.path().join("released"));
             let data = dir.path().join("data");

@@ -58,34 +58,34 @@ async fn restart(fleet: &mut Fleet, index: usize, batches: &mut u64, change: imp
 
 #[tokio::test(flavor = "multi_thread")]
 async fn upgrade_from_the_last_release_keeps_events_keys_and_objects() {
+    upgrade_with_the_clusters_catalog("0866123", share_policy_and_source_map).await;
+}
+
+/// All nodes have a policy and a source map, whichever release has stored them.
+async fn share_policy_and_source_map(nodes: &[Node]) {
     const POLICY: &str = r#"rules: [{ name: noise, where: "event_name:Noise", drop: true }]"#;
-    // All nodes have a policy and a source map, whichever release has stored them.
-    let on_mixed_cluster = async |nodes: &[Node]| {
-        for writer in [&nodes[0], &nodes[2]] {
-            let (client, release) = (writer.client().await, writer.number().await);
-            let policy = answered(async || client.policies().apply(POLICY).await).await;
-            let upload = UploadSourceMapsRequest {
-                release: release.clone(),
-                files: vec![SourceMapFile {
-                    script: "app.js".to_owned(),
-                    map: r#"{"version":3,"sources":["a.js"],"names":[],"mappings":"AAAA"}"#.into(),
-                }],
-                ..Default::default()
-            };
-            answered(async || client.source_maps().upload(upload.clone()).await).await;
-            for node in nodes {
-                let client = node.client().await;
-                until("the policy and the map", async || {
-                    let stored = answered(async || client.policies().get().await).await;
-                    let maps = answered(async || client.source_maps().list().await).await;
-                    stored.version == policy.version
-                        && maps.iter().any(|map| map.release == release)
-                })
-                .await;
-            }
+    for writer in [&nodes[0], &nodes[2]] {
+        let (client, release) = (writer.client().await, writer.number().await);
+        let policy = answered(async || client.policies().apply(POLICY).await).await;
+        let upload = UploadSourceMapsRequest {
+            release: release.clone(),
+            files: vec![SourceMapFile {
+                script: "app.js".to_owned(),
+                map: r#"{"version":3,"sources":["a.js"],"names":[],"mappings":"AAAA"}"#.into(),
+            }],
+            ..Default::default()
+        };
+        answered(async || client.source_maps().upload(upload.clone()).await).await;
+        for node in nodes {
+            let client = node.client().await;
+            until("the policy and the map", async || {
+                let stored = answered(async || client.policies().get().await).await;
+                let maps = answered(async || client.source_maps().list().await).await;
+                stored.version == policy.version && maps.iter().any(|map| map.release == release)
+            })
+            .await;
         }
-    };
-    upgrade_with_the_clusters_catalog("7679caa", on_mixed_cluster).await;
+    }
 }
 
 /// `on_mixed_cluster` runs while only the last node has the released binary.
@@ -190,6 +190,11 @@ fn assert_versions(node: &Node, nodes: [&str; 3], minimum: &str) {
 
 mod long {
     use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn upgrade_with_policies_keeps_events_keys_and_objects() {
+        upgrade_with_the_clusters_catalog("7679caa", share_policy_and_source_map).await;
+    }
 
     #[tokio::test(flavor = "multi_thread")]
     async fn upgrade_with_objects_enables_more_shards_after_the_last_node() {

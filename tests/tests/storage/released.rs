@@ -1,5 +1,5 @@
-//! Data folders and backups that the releases 6210f52 (format 2), 6d4bc65 (format 3) and 7679caa
-//! (format 4) wrote. The nodes were ended by `kill -9`.
+//! Data folders and backups that the releases 6210f52 (format 2), 6d4bc65 (format 3), 7679caa
+//! (format 4) and 0866123 (format 5) wrote. The nodes were ended by `kill -9`.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -184,19 +184,35 @@ fn assert_policy_map_and_routing(data: &str) {
     );
 }
 
-#[test]
-fn format_4_opens_with_its_policy_source_map_and_routing() {
-    let root = sample(4);
+fn open_with_policy_map_and_routing(root: &Root) {
     let data = root.path("data");
-    assert_complete(&root, &data);
+    assert_complete(root, &data);
     assert_objects_and_person(&data);
     assert_policy_map_and_routing(&data);
 }
 
-#[test]
-fn format_4_backup_is_restored_and_continued() {
-    let root = sample(4);
-    restore_and_continue(&root);
+fn restore_with_policy_map_and_routing(root: &Root) {
+    restore_and_continue(root);
     assert_objects_and_person(&root.path("restored"));
     assert_policy_map_and_routing(&root.path("restored"));
+}
+
+#[test]
+fn format_4_opens_with_its_policy_source_map_and_routing() {
+    open_with_policy_map_and_routing(&sample(4));
+}
+
+#[test]
+fn format_4_backup_is_restored_and_continued() {
+    restore_with_policy_map_and_routing(&sample(4));
+}
+
+#[test]
+fn format_5_opens_with_its_policy_source_map_and_routing() {
+    open_with_policy_map_and_routing(&sample(5));
+}
+
+#[test]
+fn format_5_backup_is_restored_and_continued() {
+    restore_with_policy_map_and_routing(&sample(5));
 }

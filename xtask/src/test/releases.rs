@@ -7,7 +7,7 @@ use std::process::Command;
 use super::prerequisites::Missing;
 use crate::prepare;
 
-const COMMITS: [&str; 4] = ["0ec39cf", "6210f52", "6d4bc65", "7679caa"];
+const COMMITS: [&str; 5] = ["0ec39cf", "6210f52", "6d4bc65", "7679caa", "0866123"];
 const NEED_BINARIES: &str = "(test(#operations::rolling::*)
     - test(=operations::rolling::long::secret_and_tls_are_rolled_out_without_an_outage))
     | test(=reading::error_statuses::upgrade_keeps_statuses_and_links_and_finds_no_new_error)
