@@ -11,6 +11,7 @@ mod lake;
 mod layers;
 mod limits;
 mod maintenance;
+mod memory;
 mod oidc;
 mod persons;
 mod promql;
@@ -39,11 +40,12 @@ pub(crate) use errors::{SentryConfig, SourceMapsConfig};
 pub(crate) use http::HttpConfig;
 pub use lake::{LakeConfig, S3Config};
 pub(crate) use limits::LimitsConfig;
+pub(crate) use memory::Cache;
 pub(crate) use oidc::OidcConfig;
 pub(crate) use persons::PersonsConfig;
 pub(crate) use promql::PromqlConfig;
 pub(crate) use streams::StreamsConfig;
-pub(crate) use units::{DurationSetting, SizeSetting};
+pub(crate) use units::{AutoSize, DurationSetting, SizeSetting};
 pub(crate) use visitors::VisitorsConfig;
 
 const ENV_PREFIX: &str = "WATERSHED_";
@@ -146,8 +148,8 @@ pub struct Config {
     pub flush_interval: DurationSetting,
     /// Rows of a shard that start archiving before `flush_interval`.
     pub archive_rows: u64,
-    /// Bytes of a shard that start archiving before `flush_interval`.
-    pub archive_bytes: SizeSetting,
+    /// Bytes of a shard that start archiving before `flush_interval`. `auto`: 32MiB, or less with a memory limit below 1GiB.
+    pub archive_bytes: AutoSize,
     /// Bytes of committed events that may wait for the lake on this node; more is refused until it is archived.
     pub archive_backlog: SizeSetting,
     /// Attempts after which rows that the lake refuses become a dead letter.
@@ -253,7 +255,7 @@ impl Default for Config {
             hot_max_size: SizeSetting(0),
             flush_interval: DurationSetting::from_secs(60),
             archive_rows: 32_768,
-            archive_bytes: SizeSetting(32 << 20),
+            archive_bytes: AutoSize::default(),
             archive_backlog: SizeSetting(8 << 30),
             archive_attempts: 5,
             query_deadline: DurationSetting::from_secs(30),
@@ -427,7 +429,8 @@ impl Config {
         }
         self.oidc.sign_in()?;
         self.sourcemaps.limits()?;
-        self.lake.maintenance(Default::default())?;
+        self.lake
+            .maintenance(self.memory().compaction_bytes, Default::default())?;
         Ok(self)
     }
 

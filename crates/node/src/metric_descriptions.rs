@@ -142,6 +142,8 @@ describe! {
     watershed_maintenance_failing_jobs: gauge;
     /// The effective `memory_budget`.
     watershed_memory_budget_bytes: gauge;
+    /// The effective size of each cache outside the budget.
+    watershed_memory_cache_limit_bytes: gauge by setting;
     /// Memory that is reserved in the budget. `purpose`: ingest, connections, queries, streams.
     watershed_memory_used_bytes: gauge by purpose;
     /// Attempts to send a notification of alerts; `result` is `sent` or `failed`.

@@ -27,7 +27,7 @@ use watershed_streams::Streams;
 use watershed_supervision::{essential, failure, restarted};
 
 use crate::cluster::{self, Gauges, Presence};
-use crate::config::Config;
+use crate::config::{Cache, Config};
 use crate::listen::Server;
 use crate::telemetry;
 use crate::tls::Tls;
@@ -92,7 +92,7 @@ async fn run(
         tracing::warn!("{warning}");
     }
     let metrics = telemetry::recorder()?;
-    let memory = MemoryBudget::new(config.memory_budget_bytes());
+    let memory = memory_budget(&config);
     let server = Server::bind(&config, &memory).await?;
     let presence = Presence::default();
     let gauges = Arc::new(Gauges::new(&config, presence.clone()));
@@ -234,6 +234,19 @@ pub fn check_access(config: &Config) -> anyhow::Result<Vec<String>> {
     Ok(warnings.chain(unencrypted).collect())
 }
 
+/// The budget for clients. Reports the sizes of the caches beside it.
+fn memory_budget(config: &Config) -> MemoryBudget {
+    let plan = config.memory();
+    if let Some(warning) = plan.warning() {
+        tracing::warn!("{warning}");
+    }
+    for cache in Cache::ALL {
+        metrics::gauge!("watershed_memory_cache_limit_bytes", "setting" => cache.setting())
+            .set(plan.cache_bytes(cache) as f64);
+    }
+    MemoryBudget::new(plan.budget_bytes)
+}
+
 fn intake(config: &Config) -> IntakeLimits {
     IntakeLimits {
         rates: Rates::new(Rate::default(), config.limits.burst.0),
@@ -298,6 +311,7 @@ fn engine(config: &Config, node: &Node, lake: Option<&Lake>) -> anyhow::Result<E
         free_bytes_min: DiskSpace::free_of_caches(&config.data_dir, config.disk_reserve.0 as u64)
             / 2,
     };
+    let memory = config.memory();
     Ok(
         Engine::new(Arc::new(ClusterShards(node.clone())), lake, limits)
             .sharing_memory(is_sharing)
@@ -306,9 +320,9 @@ fn engine(config: &Config, node: &Node, lake: Option<&Lake>) -> anyhow::Result<E
             .with_concurrency(config.query_concurrency)
             .with_persons(
                 config.persons.placeholders(),
-                config.persons.link_bytes(config.memory_budget_bytes()),
+                memory.cache_bytes(Cache::Links),
             )
-            .with_metrics(config.promql.settings())
+            .with_metrics(config.promql.settings(memory.cache_bytes(Cache::Series)))
             .without(&config.optimizations_off()?),
     )
 }
@@ -320,7 +334,7 @@ async fn start(
     presence: &Presence,
     alert_states: &AlertStates,
 ) -> anyhow::Result<Node> {
-    let storage = config.storage()?;
+    let (storage, memory) = (config.storage()?, config.memory());
     let adoption = Adoption::read(&storage, config.is_shards_set, lake.as_deref()).await?;
     let spread = [config.tenants()?, adoption.spread.clone()].concat();
     let settings = Settings {
@@ -338,10 +352,12 @@ async fn start(
         hot_retention: config.hot_retention.0,
         flush_interval: config.flush_interval.0,
         archive_rows: config.archive_rows,
-        archive_bytes: config.archive_bytes.0,
+        archive_bytes: memory.archive_bytes,
         commit_wait: config.commit_wait.0,
         archive_attempts: config.archive_attempts,
-        maintenance: config.lake_with_audit().maintenance(alert_states.clone())?,
+        maintenance: config
+            .lake_with_audit()
+            .maintenance(memory.compaction_bytes, alert_states.clone())?,
     };
     let tables = folder.tables.clone();
     let membership = cluster::membership(config, settings.shards, tables, presence).await?;

@@ -102,6 +102,7 @@ spec:
               memory: 1Gi
             # No limit of CPU: a throttled node answers late and loses elections.
             limits:
+              # The budget for clients and the caches follow this limit.
               memory: 2Gi
           securityContext:
             allowPrivilegeEscalation: false

@@ -8,15 +8,15 @@ use serde::{Deserialize, Serialize};
 use watershed_lake::rest::{self, Login};
 use watershed_lake::storage::{BUCKET_SCHEMES, S3, SLICE_ROWS, is_in_bucket};
 use watershed_lake::{
-    CACHE_BYTES_DEFAULT, DATA_CACHE_BYTES_DEFAULT, Encodings, FILTER_CACHE_BYTES_DEFAULT,
-    Partitioning, STATE_CACHE_BYTES_DEFAULT, Secret, UnknownPartitioning, table_name,
+    DATA_CACHE_BYTES_DEFAULT, Encodings, FILTER_CACHE_BYTES_DEFAULT, Partitioning, Secret,
+    UnknownPartitioning, table_name,
 };
 use watershed_schema::TenantId;
 use watershed_storage::Catalog;
 
 pub use s3::S3Config;
 
-use super::{ConfigError, DurationSetting, SizeSetting, range};
+use super::{AutoSize, ConfigError, DurationSetting, SizeSetting, range};
 
 /// Settings of the lake; empty text means not set. `WATERSHED_LAKE_URI` is `uri`, `WATERSHED_LAKE_S3_REGION` is `s3.region`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -85,7 +85,8 @@ pub struct LakeConfig {
     /// Rows of the longest slice of time in a merged file, from 256 to 1048576. Samples grow with it.
     pub slice_rows: usize,
     /// Memory for decoded rows during compaction. Compressed data takes about as much again.
-    pub compaction_memory: SizeSetting,
+    /// `auto`: 64MiB, or less with a memory limit below 1GiB.
+    pub compaction_memory: AutoSize,
     /// Time for which a replaced snapshot and its files are kept. Must exceed the longest query.
     pub snapshot_retention: DurationSetting,
     /// Number of newest snapshots that are kept regardless of age, unless rows were deleted since.
@@ -120,7 +121,8 @@ pub struct LakeConfig {
     /// Tenants whose new events go to a table of their own, `events_<tenant>`, instead of `events`.
     pub own_tables: Vec<String>,
     /// Memory for cached manifests, Parquet footers, Bloom filters and file contents; 0 disables the cache.
-    pub cache: SizeSetting,
+    /// `auto` follows the memory limit.
+    pub cache: AutoSize,
     /// Disk space for Bloom filters in `lake-cache` of the data folder, 3 to 6 bytes per event; 0
     /// keeps them in memory only.
     pub disk_cache: SizeSetting,
@@ -128,8 +130,8 @@ pub struct LakeConfig {
     /// when the disk gets full; 0 disables it.
     pub data_cache: SizeSetting,
     /// Memory for the partial results of aggregates, which make repeated queries fast; 0 disables it.
-    /// They take up to 32 times as much disk space, in `lake-cache/states`.
-    pub state_cache: SizeSetting,
+    /// They take up to 32 times as much disk space, in `lake-cache/states`. `auto` follows the memory limit.
+    pub state_cache: AutoSize,
     /// Interval at which the partial results of new files are computed ahead.
     pub state_interval: DurationSetting,
     /// The built-in views are computed ahead for a tenant with this many events in two days. 0: for none.
@@ -171,7 +173,7 @@ impl Default for LakeConfig {
             compaction_interval: DurationSetting::from_secs(600),
             compaction_target: SizeSetting(128 << 20),
             slice_rows: SLICE_ROWS,
-            compaction_memory: SizeSetting(64 << 20),
+            compaction_memory: AutoSize::default(),
             // A commit a minute is 1 440 snapshots a day, and each commit writes the list of all that stay.
             snapshot_retention: DurationSetting::from_secs(DAY_S),
             snapshots_kept: 10,
@@ -188,10 +190,10 @@ impl Default for LakeConfig {
             partition_max: Partitioning::Month.as_str().to_owned(),
             encodings: Encodings::default(),
             own_tables: Vec::new(),
-            cache: SizeSetting(CACHE_BYTES_DEFAULT),
+            cache: AutoSize::default(),
             disk_cache: SizeSetting(FILTER_CACHE_BYTES_DEFAULT),
             data_cache: SizeSetting(DATA_CACHE_BYTES_DEFAULT),
-            state_cache: SizeSetting(STATE_CACHE_BYTES_DEFAULT),
+            state_cache: AutoSize::default(),
             state_interval: DurationSetting::from_secs(60),
             prepared_events: 500_000,
             s3: S3Config::default(),

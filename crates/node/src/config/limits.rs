@@ -144,14 +144,4 @@ impl Config {
         self.connections.check()?;
         self.http.check()
     }
-
-    /// The effective `memory_budget`. The other half of the limit is for the node's own work:
-    /// caches, archiving, compaction and the allocator's overhead.
-    pub(crate) fn memory_budget_bytes(&self) -> usize {
-        const ASSUMED_LIMIT_BYTES: usize = 2 << 30;
-        match self.memory_budget.0 {
-            0 => watershed_memory::process_limit_bytes().unwrap_or(ASSUMED_LIMIT_BYTES) / 2,
-            bytes => bytes,
-        }
-    }
 }

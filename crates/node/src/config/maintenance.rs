@@ -26,9 +26,10 @@ const ORPHAN_AGE_MIN: DurationSetting = DurationSetting::from_secs(3_600);
 const SNAPSHOTS_MAX: usize = 2_000;
 
 impl LakeConfig {
-    /// The maintenance of these settings.
+    /// The maintenance of these settings. `memory_bytes` is the effective `compaction_memory`.
     pub(crate) fn maintenance(
         &self,
+        memory_bytes: usize,
         alert_states: AlertStates,
     ) -> Result<Maintenance, ConfigError> {
         if !(TARGET_MIN.0..=TARGET_MAX.0).contains(&self.compaction_target.0) {
@@ -37,7 +38,7 @@ impl LakeConfig {
         if !(256..=1 << 20).contains(&self.slice_rows) {
             return range("lake.slice_rows", "must be 256 to 1048576");
         }
-        if self.compaction_memory.0 < MEMORY_MIN.0 {
+        if memory_bytes < MEMORY_MIN.0 {
             return range("lake.compaction_memory", "must be at least 1MiB");
         }
         for (key, span) in [
@@ -64,7 +65,7 @@ impl LakeConfig {
         let count = usize::try_from(self.snapshots_kept).unwrap_or(usize::MAX);
         let with_metadata = matches!(self.catalog()?, Catalog::Sqlite(_) | Catalog::Cluster(_));
         Ok(Maintenance {
-            compaction: self.compaction_limits(),
+            compaction: self.compaction_limits(memory_bytes),
             compaction_interval: self.compaction.then_some(self.compaction_interval.0),
             snapshots: SnapshotRetention {
                 age: self.snapshot_retention.0,
@@ -108,12 +109,12 @@ impl LakeConfig {
         }
     }
 
-    fn compaction_limits(&self) -> CompactionLimits {
+    fn compaction_limits(&self, decoded_bytes_max: usize) -> CompactionLimits {
         let target_bytes = u64::try_from(self.compaction_target.0).unwrap_or(u64::MAX);
         CompactionLimits {
             target_bytes,
             bytes_max: 2 * target_bytes,
-            decoded_bytes_max: self.compaction_memory.0,
+            decoded_bytes_max,
             ..CompactionLimits::default()
         }
     }
@@ -129,11 +130,18 @@ fn tenant(name: &str) -> Result<String, ConfigError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::Config;
 
     fn maintenance(text: &str) -> Result<Maintenance, ConfigError> {
-        toml::from_str::<LakeConfig>(text)
-            .expect("is TOML")
-            .maintenance(AlertStates::default())
+        let lake = toml::from_str(text).expect("is TOML");
+        let config = Config {
+            lake,
+            ..Config::default()
+        };
+        let memory_bytes = config.memory().compaction_bytes;
+        config
+            .lake
+            .maintenance(memory_bytes, AlertStates::default())
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use watershed_schema::Placeholders;
 
-use super::SizeSetting;
+use super::AutoSize;
 
 /// Settings of persons; `WATERSHED_PERSONS_LINK_MEMORY` is `link_memory`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -12,15 +12,15 @@ pub struct PersonsConfig {
     /// Ids that name no person, in any case. The empty id and ids of only zeros and dashes always do.
     /// Give all nodes the same list.
     pub placeholders: Vec<String>,
-    /// Memory for the links between anonymous ids and users, besides `memory_budget`. `0B`: a quarter of `memory_budget`.
-    pub link_memory: SizeSetting,
+    /// Memory for the links between anonymous ids and users, besides `memory_budget`. `auto` and `0B` follow the memory limit.
+    pub link_memory: AutoSize,
 }
 
 impl Default for PersonsConfig {
     fn default() -> Self {
         Self {
             placeholders: Placeholders::DEFAULT.map(str::to_owned).into(),
-            link_memory: SizeSetting(0),
+            link_memory: AutoSize::default(),
         }
     }
 }
@@ -28,12 +28,5 @@ impl Default for PersonsConfig {
 impl PersonsConfig {
     pub(crate) fn placeholders(&self) -> Placeholders {
         Placeholders::new(&self.placeholders)
-    }
-
-    pub(crate) fn link_bytes(&self, budget_bytes: usize) -> usize {
-        match self.link_memory.0 {
-            0 => budget_bytes / 4,
-            bytes => bytes,
-        }
     }
 }

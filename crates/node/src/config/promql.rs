@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use watershed_query::MetricSettings;
 
-use super::SizeSetting;
+use super::AutoSize;
 
 /// Settings of PromQL; `WATERSHED_PROMQL_SERIES_MAX` is `series_max`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -17,8 +17,8 @@ pub struct PromqlConfig {
     pub replica_labels: Vec<String>,
     /// Series of one selector that may be alive together.
     pub series_max: usize,
-    /// Memory for the labels of series and their places in files, besides `memory_budget`.
-    pub cache: SizeSetting,
+    /// Memory for the labels of series and their places in files, besides `memory_budget`. `auto` follows the memory limit.
+    pub cache: AutoSize,
 }
 
 impl Default for PromqlConfig {
@@ -28,18 +28,18 @@ impl Default for PromqlConfig {
             resource_labels: defaults.resource_labels,
             replica_labels: defaults.replica_labels,
             series_max: defaults.series_max,
-            cache: SizeSetting(defaults.cache_bytes),
+            cache: AutoSize::default(),
         }
     }
 }
 
 impl PromqlConfig {
-    pub(crate) fn settings(&self) -> MetricSettings {
+    pub(crate) fn settings(&self, cache_bytes: usize) -> MetricSettings {
         MetricSettings {
             resource_labels: self.resource_labels.clone(),
             replica_labels: self.replica_labels.clone(),
             series_max: self.series_max,
-            cache_bytes: self.cache.0,
+            cache_bytes,
         }
     }
 }

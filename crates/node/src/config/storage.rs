@@ -2,7 +2,7 @@
 
 use watershed_storage::{Catalog, LakeSettings, Settings, recorded};
 
-use super::{Config, ConfigError, range};
+use super::{Cache, Config, ConfigError, range};
 
 impl Config {
     fn catalog(&self) -> Result<Catalog, ConfigError> {
@@ -29,6 +29,7 @@ impl Config {
             return range("umask", &reason);
         };
         let recorded = recorded::shard_count(&self.data_dir).filter(|_| !self.is_shards_set);
+        let memory = self.memory();
         Ok(Settings {
             data_dir: self.data_dir.clone(),
             disk_reserve_bytes: self.disk_reserve.0 as u64,
@@ -48,10 +49,10 @@ impl Config {
                 slice_rows: self.lake.slice_rows,
                 encodings: self.lake.encodings,
                 own_tables: self.lake.own_tables()?,
-                cache_bytes: self.lake.cache.0,
+                cache_bytes: memory.cache_bytes(Cache::Lake),
                 disk_cache_bytes: self.lake.disk_cache.0,
                 data_cache_bytes: self.lake.data_cache.0,
-                state_cache_bytes: self.lake.state_cache.0,
+                state_cache_bytes: memory.cache_bytes(Cache::States),
             },
         })
     }

@@ -14,6 +14,10 @@ pub struct DurationSetting(pub Duration);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SizeSetting(pub usize);
 
+/// A size that follows the memory limit unless it is given.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AutoSize(pub(super) Option<usize>);
+
 const UNITS: [(&str, usize); 4] = [
     ("GiB", 1 << 30),
     ("MiB", 1 << 20),
@@ -58,6 +62,31 @@ impl<'de> Deserialize<'de> for SizeSetting {
         size(&text)
             .map(Self)
             .ok_or_else(|| D::Error::custom(format!("`{text}` is not a size such as 16MiB")))
+    }
+}
+
+impl AutoSize {
+    pub(super) const AUTO: &str = "auto";
+}
+
+impl Serialize for AutoSize {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        match self.0 {
+            Some(bytes) => SizeSetting(bytes).serialize(serializer),
+            None => serializer.serialize_str(Self::AUTO),
+        }
+    }
+}
+
+impl<'de> Deserialize<'de> for AutoSize {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        match size(&text) {
+            None if text != Self::AUTO => Err(D::Error::custom(format!(
+                "`{text}` is not a size such as 16MiB, or auto"
+            ))),
+            bytes => Ok(Self(bytes)),
+        }
     }
 }
 
