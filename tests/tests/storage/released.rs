@@ -132,7 +132,7 @@ fn format_3_backup_is_restored_and_continued() {
 }
 
 /// The policy and the source map apply to new events, which go to the shards that `acme` had.
-fn assert_policy_map_and_routing(data: &str) {
+fn assert_policy_map_and_routing(data: &str, format: u8) {
     let server = start(data, &WITH_ADMIN);
     let environment = [
         ("WATERSHED_ENDPOINT", &*server.grpc),
@@ -144,11 +144,16 @@ fn assert_policy_map_and_routing(data: &str) {
     assert_eq!(cluster["shards"], 4);
     assert_eq!(cluster["tenants"][0]["tenant"], "acme");
     assert_eq!(cluster["tenants"][0]["shards"], json!([2, 0, 1]));
-    // The release did not record who wrote a document that has only rules.
     assert_contains(&cli(&["policies", "get"]), "event_name:Noise");
-    assert_contains(
-        &cli(&["policies", "get", "--as-tenant"]),
-        "event_name:Noise",
+    // Format 4 does not record who wrote a document that has only rules. In format 5 it is the operator's.
+    let own = cli(&["policies", "get", "--as-tenant"]);
+    let mut lines = own
+        .lines()
+        .filter(|line| !line.starts_with("the operator's document"));
+    assert_eq!(
+        lines.any(|line| line.contains("event_name:Noise")),
+        format == 4,
+        "{own}"
     );
     assert_contains(&cli(&["sourcemaps", "list"]), "kept.js");
 
@@ -184,35 +189,37 @@ fn assert_policy_map_and_routing(data: &str) {
     );
 }
 
-fn open_with_policy_map_and_routing(root: &Root) {
+fn open_with_policy_map_and_routing(format: u8) {
+    let root = &sample(format);
     let data = root.path("data");
     assert_complete(root, &data);
     assert_objects_and_person(&data);
-    assert_policy_map_and_routing(&data);
+    assert_policy_map_and_routing(&data, format);
 }
 
-fn restore_with_policy_map_and_routing(root: &Root) {
+fn restore_with_policy_map_and_routing(format: u8) {
+    let root = &sample(format);
     restore_and_continue(root);
     assert_objects_and_person(&root.path("restored"));
-    assert_policy_map_and_routing(&root.path("restored"));
+    assert_policy_map_and_routing(&root.path("restored"), format);
 }
 
 #[test]
 fn format_4_opens_with_its_policy_source_map_and_routing() {
-    open_with_policy_map_and_routing(&sample(4));
+    open_with_policy_map_and_routing(4);
 }
 
 #[test]
 fn format_4_backup_is_restored_and_continued() {
-    restore_with_policy_map_and_routing(&sample(4));
+    restore_with_policy_map_and_routing(4);
 }
 
 #[test]
 fn format_5_opens_with_its_policy_source_map_and_routing() {
-    open_with_policy_map_and_routing(&sample(5));
+    open_with_policy_map_and_routing(5);
 }
 
 #[test]
 fn format_5_backup_is_restored_and_continued() {
-    restore_with_policy_map_and_routing(&sample(5));
+    restore_with_policy_map_and_routing(5);
 }
