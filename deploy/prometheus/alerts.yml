@@ -107,6 +107,13 @@ groups:
         annotations:
           summary: Maintenance of the lake keeps failing
           runbook: docs/monitoring/WatershedMaintenanceFailing.md
+      - alert: WatershedClockInDoubt
+        expr: watershed_clock_in_doubt > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A clock is wrong or has jumped, so retention waits
+          runbook: docs/monitoring/WatershedClockInDoubt.md
       - alert: WatershedWritesRefused
         expr: rate(watershed_requests_refused_total{reason=~"unavailable|overloaded|internal"}[5m]) > 0.1
         for: 10m

@@ -191,6 +191,18 @@ tests:
               runbook: docs/monitoring/WatershedMaintenanceFailing.md
   - interval: 1m
     input_series:
+      - { series: 'watershed_clock_in_doubt{job="watershed"}', values: 0+0x20 1+0x20 }
+    alert_rule_test:
+      - { alertname: WatershedClockInDoubt, eval_time: 24m }
+      - alertname: WatershedClockInDoubt
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: watershed, severity: warning }
+            exp_annotations:
+              summary: A clock is wrong or has jumped, so retention waits
+              runbook: docs/monitoring/WatershedClockInDoubt.md
+  - interval: 1m
+    input_series:
       - { series: 'watershed_requests_refused_total{reason="unavailable",job="watershed"}', values: 0+0x20 0+60x20 }
     alert_rule_test:
       - { alertname: WatershedWritesRefused, eval_time: 21m }

@@ -5,6 +5,7 @@ use watershed_test_support::servers;
 mod backup;
 mod backup_damage;
 mod backup_foreign;
+mod clock;
 mod common;
 mod control_copy;
 mod disk;

@@ -1,5 +1,6 @@
 //! The control group: the state of the cluster, and the operations and tasks that act on it.
 
+pub(crate) mod clocks;
 pub(crate) mod controller;
 mod handle;
 pub(crate) mod health;

@@ -21,7 +21,7 @@ mod subscriber;
 pub use archiver::{ArchiveError, DELETION_CANCELLED, MaintenanceError};
 pub use common::backlog::{Backlog, Failing};
 pub use common::budget::{Budget, Busy, Permit};
-pub use common::clock::now_us;
+pub use common::clock::{Clock, ClockDoubt, LastRun, now_us};
 pub use common::error::{GatewayError, OperatorError, StartError};
 pub use common::priority;
 pub use common::storage::{DiskSpace, HotLimits, Storage, StorageSettings};

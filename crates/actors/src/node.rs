@@ -1,5 +1,6 @@
 //! Everything local: the shards of this node, the routing, the budget, the actors.
 
+mod clock;
 pub(crate) mod gateway;
 mod lake;
 mod meters;
@@ -99,6 +100,7 @@ struct Inner {
     objects: ObjectLog,
     replica_manager: ActorRef<Now>,
     controller: ActorRef<Now>,
+    clocks: ActorRef<Now>,
     retention: Option<ActorRef<Now>>,
     operator: Operator,
     shards: Shards,
@@ -143,6 +145,7 @@ impl Node {
         };
         let control = join(&opening, &gateway, founding).await?;
         control.announce_address(me, member);
+        let clocks = clock::start(&control, &settings, lake.as_deref(), &supervisor).await?;
         tables.open(control.clone());
         let control_log = ControlLog::new(control.clone(), settings.storage.clone());
         let control_log = control_log.start(supervisor.get_cell()).await?;
@@ -185,6 +188,7 @@ impl Node {
             control_log,
             replica_manager,
             controller,
+            clocks,
             retention,
             operator,
             shards,
@@ -414,6 +418,7 @@ impl Node {
         if let Some(retention) = &self.inner.retention {
             retention.kill();
         }
+        self.inner.clocks.kill();
         supervisor::join(&self.inner.controller).await;
         supervisor::join(&self.inner.replica_manager).await;
         for replica in self.replicas() {

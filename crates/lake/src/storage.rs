@@ -10,6 +10,7 @@
 //! catalog reads, and only the commit loop retries commits.
 
 pub(crate) mod backoff;
+pub(crate) mod clock;
 mod cloud;
 mod connector;
 mod credentials_file;
@@ -43,6 +44,7 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::cache::folder::DiskCache;
 pub use crate::format::encoding::SLICE_ROWS;
+pub use clock::bucket_time;
 pub use cloud::{BUCKET_SCHEMES, is_in_bucket};
 pub use places::{Guard, ObjectLocation};
 pub use s3::{Keys, S3};

@@ -52,6 +52,10 @@ describe! {
     watershed_budget_used_bytes: gauge;
     /// End of validity, Unix time; 0 if the file cannot be read.
     watershed_certificate_expiry_timestamp_seconds: gauge by certificate;
+    /// 1 while this node doubts its clock, so that retention, snapshot expiry and orphan removal wait.
+    watershed_clock_in_doubt: gauge;
+    /// Largest difference from the clock of another node or the bucket; positive if this node is ahead.
+    watershed_clock_offset_seconds: gauge;
     /// Nodes that are active, draining or removed.
     watershed_cluster_nodes: gauge by state;
     /// Members that this node is not connected to.

@@ -14,6 +14,7 @@ use watershed_supervision::boxed;
 use crate::error::{StorageError, at};
 use crate::lake_folder::LakeFolder;
 use crate::lake_survey::{Expected, Layout};
+use crate::last_run;
 use crate::permissions::{self, apply_umask};
 use crate::recorded;
 use crate::settings::Settings;
@@ -67,6 +68,7 @@ impl DataFolder {
             adopt_lake: config.adopt_lake,
             is_member: !config.is_single,
             hot_limits: config.hot_limits,
+            last_run: last_run::load(&path),
             check_timeout: if is_local {
                 LOCAL_CHECK_TIMEOUT
             } else {
@@ -107,6 +109,7 @@ impl DataFolder {
         let cause = tokio::select! {
             cause = self.watch_files(node) => cause,
             never = lake_folder => match never {},
+            never = last_run::keep(&self.path, node.clock()) => match never {},
         };
         let error = StorageError::Gone {
             folder: self.path.clone(),

@@ -10,6 +10,8 @@ use parking_lot::Mutex;
 use watershed_lake::integrity::Claimant;
 use watershed_schema::ShardId;
 
+use super::clock::LastRun;
+
 pub use space::DiskSpace;
 
 /// The settings `hot_max_age` and `hot_max_size`.
@@ -40,6 +42,8 @@ pub struct StorageSettings {
     pub is_member: bool,
     /// The retention of a node without a lake.
     pub hot_limits: HotLimits,
+    /// The clock at the end of the last run in this folder, if that is recorded.
+    pub last_run: Option<LastRun>,
 }
 
 /// Shared by the replicas, the archiver and the health endpoints. Cheap to clone.

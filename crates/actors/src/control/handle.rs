@@ -19,7 +19,7 @@ use watershed_schema::{EntryKind, Epoch, GroupId, Lsn, NodeId, ShardId, TenantId
 use crate::shard::opening::Opening;
 use crate::shard::raft_store::Disk;
 use crate::shard::route::{Route, propose};
-use crate::{Method, StartError};
+use crate::{Clock, Method, StartError};
 
 const FOUND_DEADLINE: Duration = Duration::from_secs(10);
 const FRESH_DEADLINE: Duration = Duration::from_secs(5);
@@ -221,6 +221,10 @@ impl ControlHandle {
 
     pub(crate) fn route(&self) -> &Route {
         &self.route
+    }
+
+    pub(crate) fn clock(&self) -> &Clock {
+        self.route.local.clock()
     }
 
     /// Removes the remains of purged commands from this node's files.

@@ -145,6 +145,8 @@ pub struct Health {
     pub awaited: Vec<GroupId>,
     /// Whether a replica on this node refuses writes for lack of space.
     pub is_disk_full: bool,
+    /// The reason why this node does not trust its clock.
+    pub clock: Option<String>,
 }
 
 impl Health {
@@ -164,6 +166,7 @@ impl Health {
         Self {
             me: route.me,
             awaited: Vec::new(),
+            clock: control.clock().warning(),
             is_disk_full: route.local.replicas().iter().any(Replica::is_full),
             unreachable: members.map(|(id, _)| id).filter(is_unreachable).collect(),
             groups: [GroupId::CONTROL]
@@ -294,6 +297,7 @@ impl Health {
             .chain(degraded)
             .chain(awaited)
             .chain(full)
+            .chain(self.clock.clone())
             .collect()
     }
 

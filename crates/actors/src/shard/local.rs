@@ -11,7 +11,7 @@ use watershed_usage::{Meter, MeterId};
 use crate::common::appending::Appending;
 use crate::common::rates::Rates;
 use crate::shard::replica::Replica;
-use crate::{Backlog, Budget};
+use crate::{Backlog, Budget, Clock};
 
 /// The open replicas and the budgets that they share. Cheap to clone.
 #[derive(Clone)]
@@ -24,6 +24,7 @@ struct Inner {
     rates: Rates,
     appending: Appending,
     meter: Meter,
+    clock: Clock,
     open: RwLock<Open>,
 }
 
@@ -43,6 +44,7 @@ impl Local {
             rates: Rates::new(),
             appending: Appending::default(),
             meter: Meter::new(MeterId::drawn(uuid::Uuid::now_v7().as_u64_pair().1)),
+            clock: Clock::default(),
             open: RwLock::default(),
         }))
     }
@@ -69,6 +71,10 @@ impl Local {
 
     pub(crate) fn meter(&self) -> &Meter {
         &self.0.meter
+    }
+
+    pub(crate) fn clock(&self) -> &Clock {
+        &self.0.clock
     }
 
     pub(crate) fn begin_stop(&self) {

@@ -11,6 +11,7 @@ use watershed_supervision::boxed;
 
 use crate::format::s3_tables::is_in_s3_tables;
 use crate::format::side_files::owner_path;
+use crate::storage::bucket_time;
 use crate::table::{EPOCH, epoch_of};
 use crate::{Lake, LakeError, Pinned};
 
@@ -54,7 +55,8 @@ impl Owner {
     /// Whether this owner's node should renew its lease: at every second check, because writes cost money.
     #[must_use]
     pub fn is_renewal_due(&self) -> bool {
-        self.lease_left_s() < LEASE_S / 2
+        // A much longer lease is from a clock that was ahead.
+        !(LEASE_S / 2..LEASE_S * 2).contains(&self.lease_left_s())
     }
 
     fn lease_text(&self) -> String {
@@ -67,8 +69,9 @@ impl Owner {
     }
 }
 
+/// By the bucket's clock, which all machines that want its lake share.
 fn now_s() -> i64 {
-    chrono::Utc::now().timestamp()
+    bucket_time().unwrap_or_else(chrono::Utc::now).timestamp()
 }
 
 /// A node that wants to write to a lake.

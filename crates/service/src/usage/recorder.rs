@@ -84,7 +84,8 @@ impl Service {
     /// Saves this node's counts of received events.
     #[boxed]
     pub async fn save_usage(&self) {
-        let (node, today) = (&self.parts.node, Day::of(now_us()));
+        let node = &self.parts.node;
+        let today = Day::of(node.clock().cautious_us());
         let numbered = MeterId(node.me_and_committer().0.0);
         let named = |(day, id, tally): (Day, MeterId, Tally)| match id == numbered {
             true => (format!("{day}.json"), tally),

@@ -18,8 +18,7 @@ use uuid::Uuid;
 use super::files::Written;
 use super::manifests::Manifests;
 use super::summary::Changes;
-use crate::catalog::pinned::unchanged;
-use crate::catalog::refs::main_retention;
+use crate::catalog::refs::{main_retention, unchanged};
 use crate::read::manifests::{files_of, spec_of, times_of};
 use crate::table::{erasure, fence, fit};
 use crate::{EventTable, LakeError, Round};
@@ -46,7 +45,8 @@ pub(crate) struct Replacement<'a> {
 /// A snapshot whose files are written, and which no table has yet.
 pub(crate) struct Next {
     pub(crate) snapshot: Snapshot,
-    requirements: Vec<TableRequirement>,
+    /// The table that it continues.
+    pub(crate) parent: Table,
     properties: HashMap<String, String>,
     retention: SnapshotRetention,
 }
@@ -81,16 +81,12 @@ impl Next {
                 additional_properties: changes.summary(table),
             })
             .with_schema_id(metadata.current_schema_id())
-            // A clock that goes back must not make the history do so.
-            .with_timestamp_ms(
-                chrono::Utc::now()
-                    .timestamp_millis()
-                    .max(metadata.last_updated_ms()),
-            )
+            // The commit dates it.
+            .with_timestamp_ms(0)
             .build();
         Ok(Self {
             snapshot,
-            requirements: unchanged(table),
+            parent: table.clone(),
             properties: changes.properties.clone(),
             retention: main_retention(metadata)?
                 .unwrap_or(SnapshotRetention::branch(None, None, None)),
@@ -114,7 +110,7 @@ impl Next {
                 updates: self.properties.clone(),
             });
         }
-        (self.requirements.clone(), updates)
+        (unchanged(&self.parent), updates)
     }
 }
 
