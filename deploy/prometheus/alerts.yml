@@ -65,6 +65,13 @@ groups:
         annotations:
           summary: Less than 15 % of a data disk is free
           runbook: docs/monitoring/WatershedDiskLow.md
+      - alert: WatershedReplicaDamaged
+        expr: watershed_hot_damaged_replicas > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: A node has found a file of its hot tier damaged
+          runbook: docs/monitoring/WatershedReplicaDamaged.md
       - alert: WatershedDiskUnwritable
         expr: max without (shard) (watershed_disk_full) == 1 or watershed_disk_stalled_seconds > 10
         for: 1m

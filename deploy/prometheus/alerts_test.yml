@@ -154,6 +154,18 @@ tests:
               runbook: docs/monitoring/WatershedArchivingFails.md
   - interval: 1m
     input_series:
+      - { series: 'watershed_hot_damaged_replicas{job="watershed"}', values: 0+0x20 1+0x20 }
+    alert_rule_test:
+      - { alertname: WatershedReplicaDamaged, eval_time: 20m }
+      - alertname: WatershedReplicaDamaged
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: { job: watershed, severity: warning }
+            exp_annotations:
+              summary: A node has found a file of its hot tier damaged
+              runbook: docs/monitoring/WatershedReplicaDamaged.md
+  - interval: 1m
+    input_series:
       - { series: 'watershed_archive_backlog_bytes{job="watershed"}', values: 10+0x20 90+0x20 }
       - { series: 'watershed_archive_backlog_max_bytes{job="watershed"}', values: 100+0x20 100+0x20 }
     alert_rule_test:

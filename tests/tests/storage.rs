@@ -8,6 +8,7 @@ mod backup_foreign;
 mod clock;
 mod common;
 mod control_copy;
+mod damage;
 mod disk;
 mod erasure;
 mod long;

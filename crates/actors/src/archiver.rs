@@ -44,7 +44,7 @@ use crate::{DeletionStep, Settings, StartError};
 pub use committer::MaintenanceError;
 pub use error::ArchiveError;
 pub use maintenance::DELETION_CANCELLED;
-pub(crate) use reconcile::replace_lost_shards;
+pub(crate) use reconcile::Watermarks;
 
 use check::LakeCheck;
 use maintenance::{Mandate, Scheduler, Shared};

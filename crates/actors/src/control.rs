@@ -3,6 +3,7 @@
 pub(crate) mod clocks;
 pub(crate) mod controller;
 mod handle;
+pub(crate) mod healing;
 pub(crate) mod health;
 pub(crate) mod jobs;
 pub(crate) mod key_log;

@@ -17,12 +17,13 @@ use watershed_schema::proto::{FoundCluster, JoinNode};
 use watershed_schema::{EventBatch, NodeId, TenantId};
 use watershed_supervision::{Opaque, boxed};
 
-use crate::archiver::ArchiverHandle;
 use crate::archiver::hot_retention::Retention;
+use crate::archiver::{ArchiverHandle, Watermarks};
 use crate::common::supervisor::{self, Supervisor};
 use crate::common::tick::{Now, Tick as _};
 use crate::control::ControlHandle;
 use crate::control::controller::Controller;
+use crate::control::healing::Healer;
 use crate::control::objects::ObjectLog;
 use crate::control::operator::Operator;
 use crate::control::replica_manager::ReplicaManager;
@@ -149,10 +150,10 @@ impl Node {
         tables.open(control.clone());
         let control_log = ControlLog::new(control.clone(), settings.storage.clone());
         let control_log = control_log.start(supervisor.get_cell()).await?;
-        crate::archiver::replace_lost_shards(&settings, &control, lake.as_deref())
-            .await
-            .map_err(StartError::storage)?;
-        let replica_manager = ReplicaManager::new(opening.clone(), control.clone());
+        let ends = Watermarks::new(&settings, &control, lake.clone());
+        let healer = Healer::new(opening.clone(), control.clone(), Box::new(ends));
+        healer.replace_lost_shards().await?;
+        let mut replica_manager = ReplicaManager::new(opening.clone(), control.clone(), healer);
         replica_manager.open().await?;
         let replica_manager = replica_manager.start(supervisor.get_cell()).await?;
         let shards = Shards::new(&opening, &control);

@@ -116,6 +116,10 @@ describe! {
     watershed_forwards_total: counter;
     /// Size of the hot tier.
     watershed_hot_bytes: gauge by shard;
+    /// Times that this node has found a file of a shard or of the control log damaged.
+    watershed_hot_damage_total: counter;
+    /// Replicas on this node that were found damaged since its start, until their kept files are deleted.
+    watershed_hot_damaged_replicas: gauge;
     /// Events in the hot tier.
     watershed_hot_events: gauge by shard;
     /// Requests that were handed to an ingest actor, because they may take long to decode.

@@ -86,7 +86,7 @@ async fn run(
     // Their files are checked before the start, which may take long.
     reload::settings(&config, &config, "")?;
     let (access, storage) = (config.access()?, config.storage()?);
-    let folder = DataFolder::open(&storage)?;
+    let folder = DataFolder::open_to_serve(&storage)?;
     identity::check_folder(&config.data_dir)?;
     for warning in config.retention_warnings() {
         tracing::warn!("{warning}");

@@ -1,5 +1,7 @@
 //! The storage checks of `watershed doctor`. They share their rules with `serve` and change nothing.
 
+mod logs;
+
 use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
 use std::os::unix::fs::PermissionsExt as _;
@@ -8,8 +10,6 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use tokio::time::timeout;
-use watershed_actors::recovery::{inspect_shard, verify_log};
-use watershed_actors::seed::{DAMAGED_SHARD_ADVICE, control_file, shard_file};
 use watershed_actors::{ArchiveError, DiskSpace, TableLog};
 use watershed_hot::Summary;
 use watershed_lake::integrity::{
@@ -87,10 +87,11 @@ impl Doctor<'_> {
     async fn run(&mut self) -> anyhow::Result<()> {
         self.folder()?;
         crate::identity::check_folder(&self.config.data_dir)?;
+        self.control_log();
         let layout = Layout::of(self.config)?;
         let survey = Survey::take(self.config, layout.as_ref())?;
         if survey.has_run {
-            self.logs();
+            self.shard_logs();
         } else {
             self.report(
                 Severity::Ok,
@@ -172,46 +173,6 @@ impl Doctor<'_> {
             );
         }
         Ok(())
-    }
-
-    fn logs(&mut self) {
-        let (logs, before) = (self.config.data_dir.join("shards"), self.findings.len());
-        if !self.is_running
-            && let Err(error) = verify_log(&control_file(&logs))
-        {
-            self.report(
-                Severity::Fail,
-                "shards",
-                format!("{}: {error}", control_file(&logs).display()),
-            );
-        }
-        for shard in (0..self.config.shards).map(ShardId) {
-            let file = shard_file(&logs, shard);
-            let verified = if self.is_running {
-                Ok(())
-            } else {
-                verify_log(&file)
-            };
-            match verified.and_then(|()| inspect_shard(&file).map_err(std::io::Error::other)) {
-                Ok(Some(summary)) => drop(self.shards.insert(shard, summary)),
-                // A member of a cluster need not hold every shard.
-                Ok(None) if !self.config.is_single => {}
-                Ok(None) => self.report(Severity::Fail, "shards", format!("{} is missing: put it back, or the next start gives up its unarchived events", file.display())),
-                Err(error) => self.report(Severity::Fail, "shards", format!("{}: {error}; {DAMAGED_SHARD_ADVICE}", file.display())),
-            }
-        }
-        if self.findings.len() == before {
-            self.report(
-                Severity::Ok,
-                "shards",
-                format!(
-                    "{} of {} shards are in {}",
-                    self.shards.len(),
-                    self.config.shards,
-                    logs.display()
-                ),
-            );
-        }
     }
 
     /// Returns the tables whose files can be checked.

@@ -26,7 +26,7 @@ pub enum StorageError {
     Restoring(PathBuf),
     #[error(
         "{} is missing: put it back or restore a backup. A cluster member can join again with an empty data folder; a single node can \
-         start once with the setting adopt_lake=true, which keeps the lake and the remaining shards but loses all API keys, \
+         start once with `--set adopt_lake=true`, which keeps the lake and the remaining shards but loses all API keys, \
          so a node that had keys needs an admin key",
         .0.display()
     )]

@@ -23,6 +23,13 @@ pub struct HotLimits {
     pub bytes: Option<u64>,
 }
 
+/// Damage that was repaired before the node could report it.
+#[derive(Clone, Debug)]
+pub struct Repaired {
+    pub(crate) finding: String,
+    pub(crate) outcome: String,
+}
+
 /// Facts about the data folder that the actors need.
 #[derive(Debug, Default)]
 pub struct StorageSettings {
@@ -44,6 +51,8 @@ pub struct StorageSettings {
     pub hot_limits: HotLimits,
     /// The clock at the end of the last run in this folder, if that is recorded.
     pub last_run: Option<LastRun>,
+    /// The damage of the control log at this start.
+    pub repaired_control: Option<Repaired>,
 }
 
 /// Shared by the replicas, the archiver and the health endpoints. Cheap to clone.

@@ -10,6 +10,7 @@ use watershed_usage::{Meter, MeterId};
 
 use crate::common::appending::Appending;
 use crate::common::rates::Rates;
+use crate::shard::damage::Damages;
 use crate::shard::replica::Replica;
 use crate::{Backlog, Budget, Clock};
 
@@ -25,6 +26,7 @@ struct Inner {
     appending: Appending,
     meter: Meter,
     clock: Clock,
+    damages: Damages,
     open: RwLock<Open>,
 }
 
@@ -45,6 +47,7 @@ impl Local {
             appending: Appending::default(),
             meter: Meter::new(MeterId::drawn(uuid::Uuid::now_v7().as_u64_pair().1)),
             clock: Clock::default(),
+            damages: Damages::default(),
             open: RwLock::default(),
         }))
     }
@@ -75,6 +78,10 @@ impl Local {
 
     pub(crate) fn clock(&self) -> &Clock {
         &self.0.clock
+    }
+
+    pub(crate) fn damages(&self) -> &Damages {
+        &self.0.damages
     }
 
     pub(crate) fn begin_stop(&self) {
