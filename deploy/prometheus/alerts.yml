@@ -107,6 +107,13 @@ groups:
         annotations:
           summary: The lake has rejected events
           runbook: docs/monitoring/WatershedDeadLetters.md
+      - alert: WatershedLakeDamaged
+        expr: watershed_lake_damaged_files > 0 or watershed_lake_missing_files > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Files of the lake are damaged or missing
+          runbook: docs/monitoring/WatershedLakeDamaged.md
       - alert: WatershedMaintenanceFailing
         expr: watershed_maintenance_failing_jobs > 0
         for: 15m

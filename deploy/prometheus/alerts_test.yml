@@ -191,6 +191,21 @@ tests:
               runbook: docs/monitoring/WatershedDeadLetters.md
   - interval: 1m
     input_series:
+      - { series: 'watershed_lake_damaged_files{job="watershed"}', values: 0+0x20 1+0x20 0+0x40 }
+      - { series: 'watershed_lake_missing_files{job="watershed"}', values: 0+0x60 1+0x20 }
+    alert_rule_test:
+      - { alertname: WatershedLakeDamaged, eval_time: 21m }
+      - alertname: WatershedLakeDamaged
+        eval_time: 40m
+        exp_alerts: &lake_damaged
+          - exp_labels: { job: watershed, severity: critical }
+            exp_annotations:
+              summary: Files of the lake are damaged or missing
+              runbook: docs/monitoring/WatershedLakeDamaged.md
+      - { alertname: WatershedLakeDamaged, eval_time: 55m }
+      - { alertname: WatershedLakeDamaged, eval_time: 80m, exp_alerts: *lake_damaged }
+  - interval: 1m
+    input_series:
       - { series: 'watershed_maintenance_failing_jobs{job="watershed"}', values: 0+0x20 1+0x20 }
     alert_rule_test:
       - { alertname: WatershedMaintenanceFailing, eval_time: 30m }

@@ -11,6 +11,8 @@ mod control_copy;
 mod damage;
 mod disk;
 mod erasure;
+mod every_file;
+mod lake_damage;
 mod long;
 mod lost;
 mod lost_keys;

@@ -135,6 +135,8 @@ describe! {
     watershed_lake_cache_hits_total: counter by kind;
     /// Lookups that they did not answer.
     watershed_lake_cache_misses_total: counter by kind;
+    /// Files of the lake in which this node has found damage, until they are replaced or given up.
+    watershed_lake_damaged_files: gauge;
     /// Files of the lake's current snapshots that were missing or truncated at this node's last
     /// check.
     watershed_lake_missing_files: gauge;
@@ -146,6 +148,8 @@ describe! {
     watershed_lake_requests_total: counter by kind, method;
     /// Rows that deletion or retention removed.
     watershed_lake_rows_deleted_total: counter;
+    /// Files that finished rounds of the scrub have read.
+    watershed_lake_scrubbed_files_total: counter;
     /// Maintenance jobs of the cluster that keep failing or cannot delete files.
     watershed_maintenance_failing_jobs: gauge;
     /// The effective `memory_budget`.

@@ -369,6 +369,6 @@ async fn start(
     }
     let node = Node::start(settings, membership, lake).await?;
     let first = node.routing().shard_counts().next();
-    recorded::shards(&config.data_dir, first.unwrap_or(config.shards))?;
+    recorded::shards_of_log(&config.data_dir, first.unwrap_or(config.shards))?;
     Ok(node)
 }

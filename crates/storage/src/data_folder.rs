@@ -14,6 +14,7 @@ use watershed_lake::Lake;
 use watershed_supervision::boxed;
 
 use crate::error::{StorageError, at};
+use crate::identity::{self, Identity};
 use crate::lake_folder::LakeFolder;
 use crate::lake_survey::{Expected, Layout};
 use crate::last_run;
@@ -71,6 +72,15 @@ impl DataFolder {
             permissions::restrict(&path, config.umask);
         }
         survey.record.write(&path)?;
+        if !path.join(identity::FILE).exists()
+            && let Some(identity) = Identity::read(&path)?
+        {
+            tracing::warn!(
+                "{} was lost, and is taken from the control log",
+                identity::FILE
+            );
+            identity.write(&path)?;
+        }
         let count = path.join(recorded::SHARDS_FILE);
         if count.exists() && !recorded::has_logs(&path) {
             std::fs::remove_file(&count).map_err(at(&count))?;

@@ -9,6 +9,7 @@ use watershed_lake::{CommitRequest, Lake, Staged, StagedRange};
 use watershed_schema::{Epoch, Seq, ShardId};
 
 use super::check::{LakeCheck, claimant};
+use super::refill::Logs;
 use super::{ArchiveError, Due, stage};
 use crate::control::ControlHandle;
 use crate::control::healing::{Cause, LakeEnds};
@@ -45,8 +46,12 @@ impl LakeEnds for Watermarks {
             return Ok(None);
         };
         lake.check_folder()?;
+        let is_adopted = self.storage.settings().adopt_lake;
+        if is_adopted {
+            lake.repair_table_files().await?;
+        }
         lake.prepare().await?;
-        let (pinned, is_adopted) = (lake.pin().await?, self.storage.settings().adopt_lake);
+        let pinned = lake.pin().await?;
         if !is_adopted {
             let owner = pinned.lake_owner().await?;
             claimant(&self.storage, &self.control.view().cluster_id).must_claim(owner.as_ref())?;
@@ -77,9 +82,11 @@ impl LakeCheck {
         tracing::warn!(
             "adopt_lake is set: taking over the lake as it is; remove the setting after this start"
         );
+        self.lake.repair_table_files().await?;
         self.lake.prepare().await?;
         self.lake.take_over(&self.claimant.owner).await?;
-        self.lake.drop_missing_files(epoch).await?;
+        let shards = self.shards.all().to_vec();
+        self.lake.repair(&Logs { shards, due }, epoch).await?;
         for shard in self.shards.all() {
             let positions = shard.read_index().await?;
             let watermark = archived_below(&self.lake.watermark().await?, shard.id());

@@ -81,6 +81,7 @@ pub(crate) enum LakeState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Topic {
     ControlCopy,
+    DamagedFiles,
     LostShard(ShardId),
     MissingFiles,
     Trimming,

@@ -189,7 +189,8 @@ pub(crate) fn collectable(table: &Table) -> Result<(), LakeError> {
     }
 }
 
-fn changes(table: &Table, plan: &[i64]) -> Vec<TableUpdate> {
+/// The updates that remove these snapshots.
+pub(crate) fn changes(table: &Table, plan: &[i64]) -> Vec<TableUpdate> {
     let metadata = table.metadata();
     let mut changes = Vec::new();
     for snapshot_id in plan.iter().copied() {

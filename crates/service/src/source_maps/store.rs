@@ -41,10 +41,7 @@ pub(super) async fn write(table: &Pinned, content: Bytes) -> Result<String, Lake
 }
 
 pub(super) async fn read(table: &Pinned, name: &str) -> Result<Option<Bytes>, LakeError> {
-    Ok(table
-        .read_side_file(&format!("{FOLDER}/{name}"))
-        .await?
-        .map(|(content, _)| content))
+    table.read_side_file(&format!("{FOLDER}/{name}")).await
 }
 
 pub(super) fn index_file(object: &Object) -> String {
