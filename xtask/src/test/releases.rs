@@ -23,6 +23,8 @@ const NEED_BINARIES: &str = "(test(#operations::rolling::*)
     | test(=operations::long::retries::retry_after_an_upgrade_is_stored_once)
     | test(=operations::catalog::long::tables_move_from_a_shared_catalog_file_of_the_last_release)
     | test(=lake::r2::long::tables_of_each_release_are_continued)
+    | test(=smoke::long::release_without_checks_of_clocks_loses_events_and_stops_archiving)
+    | test(=smoke::long::release_without_checks_of_write_ahead_logs_loses_events)
     | test(#long::upgrade::*) & binary(kubernetes)";
 /// A lake of a million rows, too large for the repository.
 const BOUNDS_SAMPLE: &str = "data-format-1-bounds.tar.zst";
