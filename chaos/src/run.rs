@@ -169,8 +169,10 @@ impl Run<'_> {
             (self.episodes, files_damaged) = (outcome.episodes, outcome.files_damaged);
             self.note(outcome.problem.map_or(Ok(()), Err)).await;
         }
-        self.heal(&shared, &mut workload).await?;
-        let mut reads = self.read().await;
+        let mut reads = Vec::new();
+        if self.heal(&shared, &mut workload).await? {
+            reads = self.read().await;
+        }
         let (during, subscribers) = workload.stop().await;
         let queries = during.len() as u64;
         self.problems.extend(
@@ -201,14 +203,18 @@ impl Run<'_> {
         ))
     }
 
-    /// Whole again, in use again, and at rest.
-    async fn heal(&mut self, shared: &Shared, workload: &mut Workload) -> anyhow::Result<()> {
+    /// Whole again, in use again, and at rest. Returns false if the cluster stays broken: further waits would fail too.
+    async fn heal(&mut self, shared: &Shared, workload: &mut Workload) -> anyhow::Result<bool> {
         print_note("everything is healed");
         if let Some(bucket) = &self.bucket {
             self.bucket_counts = bucket.heal();
         }
         self.cluster.heal()?;
-        self.note(settle::whole(&self.cluster, 1).await).await;
+        let whole = settle::whole(&self.cluster, 1).await;
+        if !self.note(whole.map(|()| true)).await {
+            workload.stop_senders().await;
+            return Ok(false);
+        }
         self.note(settle::writable(shared, workload).await).await;
         if self.scenario.load.has_absences {
             self.note(settle::resumed_from_lake(workload).await).await;
@@ -216,7 +222,7 @@ impl Run<'_> {
         workload.stop_senders().await;
         self.note(settle::quiet(&self.cluster, workload).await)
             .await;
-        Ok(())
+        Ok(true)
     }
 
     /// A problem is noted with how the nodes see their shards at the time.
