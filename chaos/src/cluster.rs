@@ -77,7 +77,7 @@ impl Cluster {
     /// When something cannot be made.
     pub fn start(
         settings: &Settings,
-        variables: &[(&'static str, String)],
+        variables: &[(&str, String)],
         dir: &Path,
         network: &Arc<Network>,
     ) -> anyhow::Result<Self> {

@@ -45,9 +45,9 @@ pub(crate) struct Flags {
     /// Events a second, all senders together.
     #[arg(long, default_value_t = 600)]
     rate: u64,
-    /// The nodes' `flush_interval`; by default 2 s, or 6 s with `damage`, which needs events that only the logs have.
-    #[arg(long, value_parser = humantime::parse_duration)]
-    flush_interval: Option<Duration>,
+    /// A setting of all nodes, which replaces that of the run.
+    #[arg(long = "set", value_name = "KEY=VALUE", value_parser = variable)]
+    variables: Vec<(String, String)>,
     /// Events after which no more are sent.
     #[arg(long, default_value_t = 200_000)]
     events_max: u64,
@@ -112,6 +112,12 @@ const PROVE_MAX: Duration = Duration::from_secs(3_600);
 const SHARDS: u32 = 4;
 const TENANTS: [&str; 3] = ["default", "acme", "globex"];
 
+/// The name of a setting's variable without its prefix, and the value.
+fn variable(text: &str) -> anyhow::Result<(String, String)> {
+    let (key, value) = text.split_once('=').context("must be KEY=VALUE")?;
+    Ok((key.replace('.', "_").to_uppercase(), value.to_owned()))
+}
+
 impl Flags {
     /// Everything is ended then, whatever it does.
     pub(crate) fn deadline(&self) -> Duration {
@@ -159,10 +165,10 @@ impl Flags {
         Ok(())
     }
 
+    /// Damage needs events that only the logs have.
     fn flush_interval(&self, is_light: bool) -> Duration {
         let is_long = is_light || self.faults.contains(&Kind::Damage);
-        self.flush_interval
-            .unwrap_or(Duration::from_secs(if is_long { 6 } else { 2 }))
+        Duration::from_secs(if is_long { 6 } else { 2 })
     }
 
     pub(crate) fn scenario(&self) -> anyhow::Result<Scenario> {
@@ -238,6 +244,7 @@ impl Flags {
             duration,
             python,
             has_bucket: self.bucket,
+            variables: self.variables.clone(),
         })
     }
 }

@@ -224,5 +224,6 @@ fn scenario(proof: &Proof, is_broken: bool, run: String, tools: &Tools) -> Scena
         silence_slack: None,
         python: tools.python.clone(),
         has_bucket: false,
+        variables: Vec::new(),
     }
 }

@@ -44,6 +44,8 @@ pub struct Scenario {
     pub python: Option<PathBuf>,
     /// Whether the lake is in a slow and failing bucket, and events are spread over months.
     pub has_bucket: bool,
+    /// Settings of all nodes that replace those of the run, named as variables without their prefix.
+    pub variables: Vec<(String, String)>,
 }
 
 /// Replicas of a shard.
@@ -91,6 +93,8 @@ pub async fn run(
     if scenario.cluster.moves_clocks {
         variables.extend(DELETING_BY_AGE.map(|(name, value)| (name, value.to_owned())));
     }
+    let given = scenario.variables.iter();
+    variables.extend(given.map(|(name, value)| (name.as_str(), value.clone())));
     let cluster = Arc::new(Cluster::start(&scenario.cluster, &variables, dir, network)?);
     let keeper = keep(&cluster);
     let mut run = Run {

@@ -82,7 +82,7 @@ mod long {
     const CLOCKS: &str = "--seed 1984 --duration 30s --faults clock --rate 100";
     /// Twice, a bit flips in the middle of each shard's write-ahead log while another node lags.
     const FLIPS: &str =
-        "--seed 53254 --duration 20s --faults damage --rate 100 --flush-interval 30s";
+        "--seed 53254 --duration 20s --faults damage --rate 100 --set flush_interval=30s";
 
     fn run_line(flags: &str) -> serde_json::Value {
         run(&Vec::from_iter(flags.split(' ')))
@@ -104,8 +104,10 @@ mod long {
 
     #[test]
     fn release_without_checks_of_clocks_loses_events_and_stops_archiving() {
-        let problems = lose_with_the_release(CLOCKS)["problems"].to_string();
-        assert_contains(&problems, "all is in the lake not within");
+        // Its orphan removal would destroy the table, which hides both.
+        let flags = format!("{CLOCKS} --set lake.orphan_interval=0s");
+        let problems = lose_with_the_release(&flags)["problems"].to_string();
+        assert_contains(&problems, "are hot at");
     }
 
     #[test]
