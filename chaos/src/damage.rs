@@ -8,10 +8,7 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use crate::fault::Target;
-use crate::random::Random;
-
-const MILLION: u64 = 1_000_000;
+pub(crate) const MILLION: u64 = 1_000_000;
 const SECTOR_BYTES: usize = 512;
 const WAL_HEADER_BYTES: usize = 32;
 const FRAME_HEADER_BYTES: usize = 24;
@@ -70,25 +67,6 @@ pub enum Harm {
 }
 
 impl Damage {
-    /// The log is mostly the one in which the target has its role.
-    pub(crate) fn draw(random: &mut Random, target: Target) -> Self {
-        let when = [When::Running, When::Killed, When::OthersLag][random.place(3)];
-        let logs = match target {
-            Target::Committer => Logs::Control,
-            Target::Leader(shard) | Target::Follower(shard) if when != When::OthersLag => {
-                Logs::Shard(shard)
-            }
-            _ => Logs::Shards,
-        };
-        Self {
-            when,
-            logs,
-            is_in_wal: random.once_in(2),
-            harm: [Harm::Flip, Harm::Zero, Harm::Cut, Harm::Delete][random.place(4)],
-            position_ppm: random.between(0, MILLION),
-        }
-    }
-
     fn hits(&self, name: &str) -> bool {
         let log = name.strip_suffix(if self.is_in_wal { ".db-wal" } else { ".db" });
         let shard = log.and_then(|log| log.strip_prefix("shard-")?.parse::<u32>().ok());

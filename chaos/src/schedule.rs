@@ -1,6 +1,6 @@
 //! The plan of faults: a pure function of the seed.
 
-use crate::damage::Damage;
+use crate::damage::{Damage, Harm, Logs, MILLION, When};
 use crate::fault::{Fault, Kind, Target};
 use crate::random::Random;
 
@@ -72,7 +72,26 @@ fn draw(random: &mut Random, kinds: &[Kind], bounds: &Bounds, at_ms: u64, end_ms
         target,
         is_mute: random.once_in(2),
         offset_s: (kind == Kind::Clock).then(|| jump_s(random)),
-        damage: (kind == Kind::Damage).then(|| Damage::draw(random, target)),
+        damage: (kind == Kind::Damage).then(|| damage(random, target)),
+    }
+}
+
+/// The log is mostly the one in which the target has its role.
+fn damage(random: &mut Random, target: Target) -> Damage {
+    let when = [When::Running, When::Killed, When::OthersLag][random.place(3)];
+    let logs = match target {
+        Target::Committer => Logs::Control,
+        Target::Leader(shard) | Target::Follower(shard) if when != When::OthersLag => {
+            Logs::Shard(shard)
+        }
+        _ => Logs::Shards,
+    };
+    Damage {
+        when,
+        logs,
+        is_in_wal: random.once_in(2),
+        harm: [Harm::Flip, Harm::Zero, Harm::Cut, Harm::Delete][random.place(4)],
+        position_ppm: random.between(0, MILLION),
     }
 }
 
