@@ -63,7 +63,7 @@ fn draw(random: &mut Random, kinds: &[Kind], bounds: &Bounds, at_ms: u64, end_ms
     let lasts_ms = random
         .between(least, most)
         .min((bounds.duration_ms / 3).max(least))
-        .min((end_ms - at_ms).max(least));
+        .min((end_ms - at_ms).max(least.min(CALM_MS)));
     let target = target(random, kind, bounds);
     Fault {
         at_ms,
