@@ -19,7 +19,7 @@ use crate::report::{Counts, Report, listed, troubles};
 use crate::shell::print_note;
 use crate::silence::{self, Episode};
 use crate::workload::{Load, Shared, Times, Workload};
-use crate::{alarms, iceberg, nemesis, settle};
+use crate::{iceberg, nemesis, settle};
 
 /// The definition of a run.
 #[derive(Clone, Debug)]
@@ -44,22 +44,11 @@ pub struct Scenario {
     pub python: Option<PathBuf>,
     /// Whether the lake is in a slow and failing bucket, and events are spread over months.
     pub has_bucket: bool,
-    /// Settings of all nodes that replace those of the run, named as variables without their prefix.
-    pub variables: Vec<(String, String)>,
 }
 
 /// Replicas of a shard.
 const REPLICAS: usize = 3;
 const LOOK_AFTER: Duration = Duration::from_millis(50);
-/// With these, every job that deletes by age runs while a clock is wrong. No event is that old.
-const DELETING_BY_AGE: [(&str, &str); 6] = [
-    ("LAKE_RETENTION", "100d"),
-    ("LAKE_RETENTION_INTERVAL", "4s"),
-    ("LAKE_SNAPSHOT_RETENTION", "60s"),
-    ("LAKE_EXPIRY_INTERVAL", "4s"),
-    ("LAKE_ORPHAN_AGE", "1h"),
-    ("LAKE_ORPHAN_INTERVAL", "3s"),
-];
 
 /// Runs it under `dir`.
 ///
@@ -84,17 +73,12 @@ pub async fn run(
         None
     };
     let lake = dir.join("lake").display().to_string();
-    let mut variables = match &bucket {
+    let variables = match &bucket {
         Some(bucket) => bucket.node_settings(),
         // A day takes the folder of a SQLite catalog away.
         None if scenario.day.is_some() => vec![("LAKE_DIR", lake)],
         None => vec![("LAKE_WAREHOUSE", format!("file://{lake}"))],
     };
-    if scenario.cluster.moves_clocks {
-        variables.extend(DELETING_BY_AGE.map(|(name, value)| (name, value.to_owned())));
-    }
-    let given = scenario.variables.iter();
-    variables.extend(given.map(|(name, value)| (name.as_str(), value.clone())));
     let cluster = Arc::new(Cluster::start(&scenario.cluster, &variables, dir, network)?);
     let keeper = keep(&cluster);
     let mut run = Run {
@@ -151,15 +135,12 @@ impl Run<'_> {
             .collect();
         let times = if self.bucket.is_some() {
             Times::months_until_now()
-        } else if self.scenario.cluster.moves_clocks {
-            Times::last_hour()
         } else {
             Times::OneHour
         };
         let shared = Arc::new(Shared::new(endpoints, self.scenario.seed, times));
         let mut workload = Workload::start(&self.scenario.load, &shared);
         workload.start_probes(&self.scenario.load);
-        let mut files_damaged = 0;
         if let Some(day) = self.scenario.day {
             let done = Box::pin(day.run(&self.cluster, shared.clock, &mut self.episodes)).await;
             self.note(done).await;
@@ -169,14 +150,10 @@ impl Run<'_> {
                 Ok(())
             };
             let faults = nemesis::run(&self.cluster, &self.scenario.plan, shared.clock);
-            let (outcome, ()) = tokio::try_join!(faults, load)?;
-            (self.episodes, files_damaged) = (outcome.episodes, outcome.files_damaged);
-            self.note(outcome.problem.map_or(Ok(()), Err)).await;
+            (self.episodes, ()) = tokio::try_join!(faults, load)?;
         }
-        let mut reads = Vec::new();
-        if self.heal(&shared, &mut workload).await? {
-            reads = self.read().await;
-        }
+        self.heal(&shared, &mut workload).await?;
+        let mut reads = self.read().await;
         let (during, subscribers) = workload.stop().await;
         let queries = during.len() as u64;
         self.problems.extend(
@@ -187,11 +164,6 @@ impl Run<'_> {
         reads.extend(during);
         reads.extend(subscribers.iter().map(|followed| followed.read()));
         let resumed = subscribers.iter().map(|followed| followed.resumed()).sum();
-        let alarms = alarms::of_damage(&self.cluster)?;
-        if let Some(alarm) = alarms.first().filter(|_| files_damaged == 0) {
-            self.problems
-                .push(format!("a false alarm of damage: {alarm}"));
-        }
         Ok(self.verdict(
             &shared,
             &reads,
@@ -199,26 +171,19 @@ impl Run<'_> {
                 queries,
                 resumed,
                 resumed_from_lake: subscribers.iter().map(|it| it.resumed_from_lake()).sum(),
-                faults: self.episodes.len(),
-                files_damaged,
-                damage_reports: alarms.len(),
                 ..Counts::default()
             },
         ))
     }
 
-    /// Whole again, in use again, and at rest. Returns false if the cluster stays broken: further waits would fail too.
-    async fn heal(&mut self, shared: &Shared, workload: &mut Workload) -> anyhow::Result<bool> {
+    /// Whole again, in use again, and at rest.
+    async fn heal(&mut self, shared: &Shared, workload: &mut Workload) -> anyhow::Result<()> {
         print_note("everything is healed");
         if let Some(bucket) = &self.bucket {
             self.bucket_counts = bucket.heal();
         }
         self.cluster.heal()?;
-        let whole = settle::whole(&self.cluster, 1).await;
-        if !self.note(whole.map(|()| true)).await {
-            workload.stop_senders().await;
-            return Ok(false);
-        }
+        self.note(settle::whole(&self.cluster, 1).await).await;
         self.note(settle::writable(shared, workload).await).await;
         if self.scenario.load.has_absences {
             self.note(settle::resumed_from_lake(workload).await).await;
@@ -226,7 +191,7 @@ impl Run<'_> {
         workload.stop_senders().await;
         self.note(settle::quiet(&self.cluster, workload).await)
             .await;
-        Ok(true)
+        Ok(())
     }
 
     /// A problem is noted with how the nodes see their shards at the time.
@@ -291,9 +256,6 @@ impl Run<'_> {
             queries,
             resumed,
             resumed_from_lake,
-            faults,
-            files_damaged,
-            damage_reports,
             ..
         } = counts;
         let (attempts_failed, sent_again) = (shared.refused(), shared.resent());
@@ -312,9 +274,6 @@ impl Run<'_> {
                 queries,
                 resumed,
                 resumed_from_lake,
-                faults,
-                files_damaged,
-                damage_reports,
                 attempts_failed,
                 sent_again,
                 reroutings: shared.reroutings(),

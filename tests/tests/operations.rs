@@ -3,7 +3,6 @@
 mod alerts;
 mod busy_shard;
 mod catalog;
-mod damage;
 mod disaster;
 mod fleet;
 mod keys;

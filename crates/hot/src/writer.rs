@@ -17,14 +17,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex, MutexGuard};
-use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OptionalExtension as _, params};
 use watershed_schema::{EntryKind, LogRecord, Lsn, Seq};
 
-use crate::end::Note;
 use crate::entry::{Head, checksum};
 use crate::space::Space;
-use crate::{End, HotError, meta, reader};
+use crate::{HotError, meta, reader};
 
 /// The most appends whose heads are deferred, and their bytes.
 const DEFERRED_MAX: usize = 16;
@@ -36,7 +34,7 @@ const PURGE_STEP_BYTES: i64 = 8 << 20;
 /// The end of the log.
 #[derive(Clone, Copy)]
 struct Tail {
-    end: End,
+    next_seq: Seq,
     may_defer: bool,
     /// At least the number of appends without a head.
     deferred: usize,
@@ -54,13 +52,9 @@ impl Tail {
             (self.deferred, self.deferred_bytes) = (self.deferred + 1, bytes);
         } else {
             self.write_heads(connection)?;
-            insert_head(connection, record.lsn, self.end.next_seq, &head)?;
+            insert_head(connection, record.lsn, self.next_seq, &head)?;
         }
-        self.end = End {
-            next_lsn: Lsn(record.lsn.0 + 1),
-            next_seq: Seq(self.end.next_seq.0 + head.rows),
-            term: self.end.term.max(record.term),
-        };
+        self.next_seq.0 += head.rows;
         insert(connection, record)
     }
 
@@ -195,10 +189,9 @@ impl Queue {
 }
 
 /// Runs until the queue is closed and empty.
-pub(crate) fn run(mut connection: Connection, mut space: Space, end: End, queue: &Arc<Queue>) {
-    let (files, mut note) = (space.files.clone(), Note::new(&space.files.main));
+pub(crate) fn run(mut connection: Connection, mut space: Space, next_seq: Seq, queue: &Arc<Queue>) {
     let mut tail = Tail {
-        end,
+        next_seq,
         may_defer: false,
         deferred: DEFERRED_MAX,
         deferred_bytes: 0,
@@ -222,23 +215,16 @@ pub(crate) fn run(mut connection: Connection, mut space: Space, end: End, queue:
             }
         }
         let mut write = |connection: &mut Connection, writes: &[Write]| {
-            if writes
-                .iter()
-                .any(|one| matches!(one, Write::TruncateFrom(_) | Write::Install(..)))
-            {
-                note.erase()?;
-            }
-            let reached = commit(connection, writes, tail).map_err(|error| files.noted(error))?;
-            files.check()?;
+            let reached = commit(connection, writes, tail)?;
+            space.files.check()?;
             tail = reached;
-            note.write(tail.end);
             Ok(())
         };
         let result = queue.unless_poisoned(|| write(&mut connection, &writes));
         dones.into_iter().for_each(|done| done(result.clone()));
         if let Some((last, done)) = purges.pop_front() {
             let reached = queue.unless_poisoned(|| {
-                let step = purge_step(&connection, last).map_err(|error| files.noted(error))?;
+                let step = purge_step(&connection, last)?;
                 write(&mut connection, &[Write::PurgeUpto(step)]).map(|()| step)
             });
             match reached {
@@ -261,10 +247,6 @@ pub(crate) fn run(mut connection: Connection, mut space: Space, end: End, queue:
     purges
         .into_iter()
         .for_each(|(_, done)| done(Err(HotError::Closed)));
-    if files.damage.get().is_some() {
-        // Earlier versions of a damaged page may be in either file.
-        drop(connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true));
-    }
 }
 
 /// The last entry of the next step of a purge up to `last`.
@@ -298,15 +280,11 @@ fn commit(connection: &mut Connection, writes: &[Write], mut tail: Tail) -> Resu
                 }
             }
             Write::TruncateFrom(lsn) => {
-                tail.end.next_seq = truncate(&transaction, *lsn, tail.end.next_seq)?;
-                tail.end.next_lsn = tail.end.next_lsn.min(*lsn);
+                tail.next_seq = truncate(&transaction, *lsn, tail.next_seq)?;
             }
-            Write::PurgeUpto(lsn) => purge(&transaction, *lsn, tail.end.next_seq)?,
+            Write::PurgeUpto(lsn) => purge(&transaction, *lsn, tail.next_seq)?,
             Write::PutMeta(key, value) => meta::put(&transaction, key, value)?,
-            Write::Install(base, values) => {
-                tail.end.next_seq = install(&transaction, *base, values)?;
-                tail.end.next_lsn = tail.end.next_lsn.max(Lsn(base.lsn.0 + 1));
-            }
+            Write::Install(base, values) => tail.next_seq = install(&transaction, *base, values)?,
             Write::Scrub(_) => {}
         }
     }

@@ -2,8 +2,6 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-#[path = "store/damage.rs"]
-mod damage;
 #[path = "store/deferred.rs"]
 mod deferred;
 #[path = "store/files.rs"]

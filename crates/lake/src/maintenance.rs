@@ -157,16 +157,11 @@ impl Lake {
         epoch: Epoch,
     ) -> Result<Option<Expired>, LakeError> {
         let (workers, limits) = (Workers::default(), CompactionLimits::default());
-        let now_ms = chrono::Utc::now().timestamp_millis();
-        self.expire_in(
-            &Round::exclusive(&workers, &limits, epoch),
-            retention,
-            now_ms,
-        )
-        .await
+        self.expire_in(&Round::exclusive(&workers, &limits, epoch), retention)
+            .await
     }
 
-    /// Expires snapshots that are no longer needed at `now_ms`; `None` if there are none. Other branches and
+    /// Expires snapshots that are no longer needed; `None` if there are none. Other branches and
     /// tags keep their snapshots.
     ///
     /// # Errors
@@ -178,11 +173,10 @@ impl Lake {
         &self,
         round: &Round<'_>,
         retention: &SnapshotRetention,
-        now_ms: i64,
     ) -> Result<Option<Expired>, LakeError> {
         let (mut all, mut failed) = (None::<Expired>, None);
         for table in self.tables().await? {
-            match Box::pin(table.expire(round, retention, now_ms)).await {
+            match Box::pin(table.expire(round, retention)).await {
                 Ok(None) => {}
                 Ok(Some(done)) => {
                     let sum = all.get_or_insert_default();

@@ -172,7 +172,7 @@ impl Lake {
 }
 
 impl EventTable {
-    pub(crate) async fn write(
+    async fn write(
         &self,
         loaded: Option<Table>,
         runs: &[Rows],

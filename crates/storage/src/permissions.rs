@@ -8,9 +8,7 @@ use std::path::Path;
 use rustix::fs::Mode;
 
 /// The entries that a node creates in its data folder.
-const OWN_ENTRIES: [&str; 13] = [
-    "clock.json",
-    "clock.new",
+const OWN_ENTRIES: [&str; 11] = [
     "cluster.id",
     "folder.json",
     "lake",

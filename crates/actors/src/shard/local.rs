@@ -10,9 +10,8 @@ use watershed_usage::{Meter, MeterId};
 
 use crate::common::appending::Appending;
 use crate::common::rates::Rates;
-use crate::shard::damage::Damages;
 use crate::shard::replica::Replica;
-use crate::{Backlog, Budget, Clock};
+use crate::{Backlog, Budget};
 
 /// The open replicas and the budgets that they share. Cheap to clone.
 #[derive(Clone)]
@@ -25,8 +24,6 @@ struct Inner {
     rates: Rates,
     appending: Appending,
     meter: Meter,
-    clock: Clock,
-    damages: Damages,
     open: RwLock<Open>,
 }
 
@@ -46,8 +43,6 @@ impl Local {
             rates: Rates::new(),
             appending: Appending::default(),
             meter: Meter::new(MeterId::drawn(uuid::Uuid::now_v7().as_u64_pair().1)),
-            clock: Clock::default(),
-            damages: Damages::default(),
             open: RwLock::default(),
         }))
     }
@@ -74,14 +69,6 @@ impl Local {
 
     pub(crate) fn meter(&self) -> &Meter {
         &self.0.meter
-    }
-
-    pub(crate) fn clock(&self) -> &Clock {
-        &self.0.clock
-    }
-
-    pub(crate) fn damages(&self) -> &Damages {
-        &self.0.damages
     }
 
     pub(crate) fn begin_stop(&self) {

@@ -9,10 +9,8 @@ use std::borrow::Cow;
 use iceberg::spec::{DataFile, deserialize_data_file_from_json};
 use iceberg::table::Table;
 
-use crate::catalog::commits::edit;
-use crate::catalog::pinned::with_metadata;
 use crate::partitioning::Partitioning;
-use crate::table::fit;
+use crate::table::{fit, with_metadata};
 use crate::{LakeError, StagedFile};
 
 /// The table as the append is to see it, and the files.
@@ -104,9 +102,11 @@ fn with_default(table: &Table, by: Partitioning) -> Result<Table, LakeError> {
             by.as_str()
         ))
     })?;
-    let shown = edit(metadata)?
+    let shown = metadata
+        .clone()
+        .into_builder(None)
         .set_default_partition_spec(spec.spec_id())?
         .build()?
         .metadata;
-    Ok(with_metadata(table, shown)?)
+    with_metadata(table, shown)
 }

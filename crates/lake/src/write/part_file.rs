@@ -12,7 +12,6 @@ use parquet::file::metadata::ParquetMetaData;
 use parquet::file::writer::SerializedFileWriter;
 use watershed_schema::Column;
 
-use crate::format::checksums;
 use crate::format::encoding::{Encodings, FileShape, GROUP_ROWS_MAX, Grade};
 use crate::statistics::footer::remove_bounds;
 use crate::statistics::positions::Positions;
@@ -136,9 +135,12 @@ impl PartFile {
         self.file
             .append_key_value_metadata(self.fields.footer_entry());
         let footer = self.file.finish()?;
-        let mut content = std::mem::take(self.file.inner_mut());
-        checksums::Writer::default().finish(&mut content);
-        Ok((content, footer, self.nans, self.positions))
+        Ok((
+            std::mem::take(self.file.inner_mut()),
+            footer,
+            self.nans,
+            self.positions,
+        ))
     }
 }
 

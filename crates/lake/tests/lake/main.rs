@@ -19,6 +19,5 @@ mod partitioning;
 mod periods;
 mod point_pages;
 mod production;
-mod repair;
 mod storage;
 mod turns;

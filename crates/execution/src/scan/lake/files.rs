@@ -128,7 +128,11 @@ struct ScannedFile {
 impl ScannedFile {
     async fn count_rows(&mut self, requested: &[Range<u64>]) -> ParquetResult<()> {
         if self.unread.is_none() {
-            let footer = self.file.footer().await?;
+            let LakeFile { pinned, file, .. } = &self.file;
+            let footer = pinned
+                .scan_footer(&file.path, file.size)
+                .await
+                .map_err(external)?;
             let groups = footer
                 .row_groups()
                 .iter()
@@ -179,12 +183,6 @@ impl LakeFile {
             file: file.clone(),
         })
     }
-
-    async fn footer(&self) -> ParquetResult<Arc<ParquetMetaData>> {
-        let (file, reader) = (&self.file, Some(&self.bytes));
-        let footer = self.pinned.scan_footer_by(&file.path, file.size, reader);
-        footer.await.map_err(external)
-    }
 }
 
 fn external(error: LakeError) -> ParquetError {
@@ -207,10 +205,11 @@ impl AsyncFileReader for LakeFile {
         &'a mut self,
         _: Option<&'a ArrowReaderOptions>,
     ) -> BoxFuture<'a, ParquetResult<Arc<ParquetMetaData>>> {
+        let (pinned, file) = (&self.pinned, &self.file);
         async move {
-            self.file
-                .statistics
-                .footer_for_pruning(self.footer().await?)
+            let footer = pinned.scan_footer(&file.path, file.size).await;
+            file.statistics
+                .footer_for_pruning(footer.map_err(external)?)
         }
         .boxed()
     }

@@ -5,7 +5,6 @@
 //! the replacement can be committed after later appends.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::Arc;
 
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use iceberg::spec::{
@@ -19,7 +18,8 @@ use uuid::Uuid;
 use super::files::Written;
 use super::manifests::Manifests;
 use super::summary::Changes;
-use crate::catalog::refs::{main_retention, unchanged};
+use crate::catalog::pinned::unchanged;
+use crate::catalog::refs::main_retention;
 use crate::read::manifests::{files_of, spec_of, times_of};
 use crate::table::{erasure, fence, fit};
 use crate::{EventTable, LakeError, Round};
@@ -43,21 +43,10 @@ pub(crate) struct Replacement<'a> {
     pub(crate) mark: Option<(String, String)>,
 }
 
-/// The corrections for a parent snapshot that cannot be read whole.
-pub(crate) struct Rebuilt {
-    /// Its manifests, if its list is lost.
-    pub(crate) list: Option<Arc<[ManifestFile]>>,
-    /// Manifests that are left out.
-    pub(crate) unreadable: BTreeSet<String>,
-    /// The files, rows and bytes after the commit.
-    pub(crate) totals: [u64; 3],
-}
-
 /// A snapshot whose files are written, and which no table has yet.
 pub(crate) struct Next {
     pub(crate) snapshot: Snapshot,
-    /// The table that it continues.
-    pub(crate) parent: Table,
+    requirements: Vec<TableRequirement>,
     properties: HashMap<String, String>,
     retention: SnapshotRetention,
 }
@@ -92,12 +81,16 @@ impl Next {
                 additional_properties: changes.summary(table),
             })
             .with_schema_id(metadata.current_schema_id())
-            // The commit dates it.
-            .with_timestamp_ms(0)
+            // A clock that goes back must not make the history do so.
+            .with_timestamp_ms(
+                chrono::Utc::now()
+                    .timestamp_millis()
+                    .max(metadata.last_updated_ms()),
+            )
             .build();
         Ok(Self {
             snapshot,
-            parent: table.clone(),
+            requirements: unchanged(table),
             properties: changes.properties.clone(),
             retention: main_retention(metadata)?
                 .unwrap_or(SnapshotRetention::branch(None, None, None)),
@@ -121,22 +114,16 @@ impl Next {
                 updates: self.properties.clone(),
             });
         }
-        (unchanged(&self.parent), updates)
+        (self.requirements.clone(), updates)
     }
 }
 
 impl<'a> Replacement<'a> {
     /// Writes the manifests, and then commits them in the round's turn.
-    pub(crate) async fn commit(self, to: &EventTable, round: &Round<'_>) -> Result<(), LakeError> {
-        Box::pin(self.commit_over(to, round, None)).await
-    }
-
-    /// The same for a repair.
-    pub(crate) async fn commit_over(
+    pub(crate) async fn commit(
         mut self,
         to: &EventTable,
         round: &Round<'_>,
-        rebuilt: Option<&Rebuilt>,
     ) -> Result<(), LakeError> {
         let (id, mut changes) = (new_snapshot_id(self.table), Changes::new(self.table));
         let (updates, written) = (to.updates()?, self.written);
@@ -146,10 +133,7 @@ impl<'a> Replacement<'a> {
         };
         watershed_supervision::fail_point!("lake::before_turn");
         let commit = Box::pin(async {
-            match self
-                .on_current(to, round, id, manifests, changes, rebuilt)
-                .await
-            {
+            match self.on_current(to, round, id, manifests, changes).await {
                 Ok(next) => to
                     .publish(updates, &next, Some(round.epoch), written)
                     .await
@@ -171,21 +155,13 @@ impl<'a> Replacement<'a> {
         id: i64,
         mut manifests: Vec<ManifestFile>,
         mut changes: Changes<'_>,
-        rebuilt: Option<&Rebuilt>,
     ) -> Result<Next, LakeError> {
         let now = to.pin().await?;
         fence(&now.table, round.epoch)?;
         let (before, metadata) = (self.table.metadata(), now.table.metadata());
         let mut rewritten =
             BTreeSet::from_iter(self.manifests.iter().map(|one| &one.manifest_path));
-        let exact = rebuilt.filter(|_| now.snapshot_id == before.current_snapshot_id());
-        changes.totals = exact.map(|rebuilt| rebuilt.totals);
-        let listed = match exact.and_then(|rebuilt| rebuilt.list.clone()) {
-            Some(list) => list,
-            None => now.manifests().await?,
-        };
-        let is_unreadable = |path| rebuilt.is_some_and(|it| it.unreadable.contains(path));
-        for manifest in listed.iter().filter(|it| !is_unreadable(&it.manifest_path)) {
+        for manifest in now.manifests().await?.iter() {
             if !self.added.is_empty() {
                 // Delete files would not apply to the new data files.
                 fit::check_deletes(manifest)?;
