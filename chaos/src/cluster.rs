@@ -36,6 +36,8 @@ pub struct Settings {
     pub own_tables: Vec<String>,
     /// The fail points of the nodes.
     pub fail_points: FailPoints,
+    /// Whether each node has a wall clock that a fault can move.
+    pub moves_clocks: bool,
     /// Name of this run, part of the names of its namespaces.
     pub run: String,
 }
@@ -75,7 +77,7 @@ impl Cluster {
     /// When something cannot be made.
     pub fn start(
         settings: &Settings,
-        variables: &[(&'static str, String)],
+        variables: &[(&str, String)],
         dir: &Path,
         network: &Arc<Network>,
     ) -> anyhow::Result<Self> {

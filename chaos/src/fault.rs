@@ -5,6 +5,8 @@ use std::str::FromStr;
 
 use serde::Serialize;
 
+use crate::damage::Damage;
+
 /// A sort of fault, as it is named on the command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -27,11 +29,15 @@ pub enum Kind {
     Restart,
     /// Nodes die, or hang, between the steps of archiving and committing (fail points).
     Committer,
+    /// The wall clock of a node jumps, and later jumps back.
+    Clock,
+    /// Files of a node's Raft logs are changed, cut or deleted.
+    Damage,
 }
 
 impl Kind {
     /// All of them.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 11] = [
         Self::Kill,
         Self::Stop,
         Self::Partition,
@@ -41,6 +47,8 @@ impl Kind {
         Self::Power,
         Self::Restart,
         Self::Committer,
+        Self::Clock,
+        Self::Damage,
     ];
 
     /// Its name on the command line.
@@ -56,6 +64,8 @@ impl Kind {
             Self::Power => "power",
             Self::Restart => "restart",
             Self::Committer => "committer",
+            Self::Clock => "clock",
+            Self::Damage => "damage",
         }
     }
 }
@@ -113,6 +123,10 @@ pub struct Fault {
     pub target: Target,
     /// For one-way partitions: whether outgoing or incoming packets are dropped.
     pub is_mute: bool,
+    /// For a clock: the seconds by which it is ahead; negative if it is behind.
+    pub offset_s: Option<i64>,
+    /// For damage: its details.
+    pub damage: Option<Damage>,
 }
 
 impl fmt::Display for Fault {
@@ -123,6 +137,8 @@ impl fmt::Display for Fault {
             kind,
             target,
             is_mute,
+            offset_s,
+            damage,
         } = self;
         let way = match (kind, is_mute) {
             (Kind::Oneway, true) => " (is not heard)",
@@ -135,7 +151,9 @@ impl fmt::Display for Fault {
             seconds(*at_ms),
             seconds(*lasts_ms),
             kind.name()
-        )
+        )?;
+        offset_s.map_or(Ok(()), |offset_s| write!(f, " ({offset_s:+} s)"))?;
+        damage.map_or(Ok(()), |damage| write!(f, " ({damage})"))
     }
 }
 

@@ -29,7 +29,7 @@ pub(crate) struct Flags {
     /// Duration of the load.
     #[arg(long, default_value = "60s", value_parser = humantime::parse_duration)]
     duration: Duration,
-    /// Kinds of faults: kill, stop, partition, oneway, wipe, full, power, restart, committer.
+    /// Kinds of faults: kill, stop, partition, oneway, wipe, full, power, restart, committer, clock, damage.
     #[arg(
         long,
         value_delimiter = ',',
@@ -45,6 +45,9 @@ pub(crate) struct Flags {
     /// Events a second, all senders together.
     #[arg(long, default_value_t = 600)]
     rate: u64,
+    /// A setting of all nodes, which replaces that of the run.
+    #[arg(long = "set", value_name = "KEY=VALUE", value_parser = variable)]
+    variables: Vec<(String, String)>,
     /// Events after which no more are sent.
     #[arg(long, default_value_t = 200_000)]
     events_max: u64,
@@ -109,6 +112,12 @@ const PROVE_MAX: Duration = Duration::from_secs(3_600);
 const SHARDS: u32 = 4;
 const TENANTS: [&str; 3] = ["default", "acme", "globex"];
 
+/// The name of a setting's variable without its prefix, and the value.
+fn variable(text: &str) -> anyhow::Result<(String, String)> {
+    let (key, value) = text.split_once('=').context("must be KEY=VALUE")?;
+    Ok((key.replace('.', "_").to_uppercase(), value.to_owned()))
+}
+
 impl Flags {
     /// Everything is ended then, whatever it does.
     pub(crate) fn deadline(&self) -> Duration {
@@ -116,6 +125,9 @@ impl Flags {
             2 * misuse.duration + AROUND
         } else if self.command.is_some() {
             PROVE_MAX
+        } else if self.faults.contains(&Kind::Damage) {
+            // The plan waits for each repair.
+            6 * self.duration + AROUND
         } else {
             self.duration + AROUND
         }
@@ -132,15 +144,8 @@ impl Flags {
         })
     }
 
-    pub(crate) fn scenario(&self) -> anyhow::Result<Scenario> {
-        let Self {
-            seed,
-            duration,
-            nodes,
-            rate,
-            events_max,
-            ..
-        } = *self;
+    fn check(&self) -> anyhow::Result<()> {
+        let nodes = self.nodes;
         anyhow::ensure!((1..=9).contains(&nodes), "--nodes {nodes}: must be 1 to 9");
         let stranger = self
             .own_tables
@@ -152,6 +157,30 @@ impl Flags {
             stranger.map_or("", String::as_str),
             TENANTS.join(", ")
         );
+        anyhow::ensure!(
+            !self.faults.contains(&Kind::Damage)
+                || nodes == 3 && !self.faults.contains(&Kind::Wipe),
+            "--faults damage: needs 3 nodes and no wipe, so that a majority of the disks is intact"
+        );
+        Ok(())
+    }
+
+    /// Damage needs events that only the logs have.
+    fn flush_interval(&self, is_light: bool) -> Duration {
+        let is_long = is_light || self.faults.contains(&Kind::Damage);
+        Duration::from_secs(if is_long { 6 } else { 2 })
+    }
+
+    pub(crate) fn scenario(&self) -> anyhow::Result<Scenario> {
+        let Self {
+            seed,
+            duration,
+            nodes,
+            rate,
+            events_max,
+            ..
+        } = *self;
+        self.check()?;
         let bounds = Bounds {
             duration_ms: u64::try_from(duration.as_millis()).context("--duration")?,
             kinds: self.faults.clone(),
@@ -181,7 +210,7 @@ impl Flags {
                 spares: day.map_or(0, |_| FOUNDERS),
                 server,
                 shards: if is_light { 2 } else { SHARDS },
-                flush_interval: Duration::from_secs(if is_light { 6 } else { 2 }),
+                flush_interval: self.flush_interval(is_light),
                 high_volume: vec!["globex".to_owned()],
                 own_tables: self.own_tables.clone(),
                 fail_points: FailPoints {
@@ -194,6 +223,7 @@ impl Flags {
                     has_own_tables: !self.own_tables.is_empty(),
                     ..FailPoints::default()
                 },
+                moves_clocks: self.faults.contains(&Kind::Clock),
                 run: "drawn".to_owned(),
             },
             load: Load {
@@ -214,6 +244,7 @@ impl Flags {
             duration,
             python,
             has_bucket: self.bucket,
+            variables: self.variables.clone(),
         })
     }
 }

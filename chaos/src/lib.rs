@@ -4,9 +4,11 @@
 //!
 //! Invariants: the faults are a pure function of the seed; the checker is pure and trusts no reader.
 
+mod alarms;
 mod bucket;
 pub mod checker;
 pub mod cluster;
+pub mod damage;
 pub mod day;
 pub mod fault;
 pub mod history;

@@ -1,5 +1,7 @@
 //! Carries out a plan of faults, and undoes each when its time is over.
 
+mod damage;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +10,7 @@ use anyhow::Context as _;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::cluster::Cluster;
+use crate::damage::When;
 use crate::fault::{Fault, Kind, Target};
 use crate::history::Clock;
 use crate::settle;
@@ -19,44 +22,83 @@ const DRAIN_MAX: Duration = Duration::from_secs(60);
 /// Longest a node may take to be ready again in a rolling restart.
 const READY_MAX: Duration = Duration::from_secs(30);
 
-/// Does all faults, each at its time; they may overlap.
+/// The faults as they happened.
+#[derive(Debug, Default)]
+pub struct Outcome {
+    /// One for each fault that was carried out.
+    pub episodes: Vec<Episode>,
+    /// The number of files that were damaged.
+    pub files_damaged: usize,
+    /// The reason why the rest of the plan was left out.
+    pub problem: Option<anyhow::Error>,
+}
+
+/// Does all faults, each at its time; they may overlap. Damage overlaps nothing: it waits until all
+/// replicas have caught up, and the rest of the plan waits until they have again.
 ///
 /// # Errors
 /// When one cannot be done at all.
-pub async fn run(
-    cluster: &Arc<Cluster>,
-    plan: &[Fault],
+pub async fn run(cluster: &Arc<Cluster>, plan: &[Fault], clock: Clock) -> anyhow::Result<Outcome> {
+    let (mut began, mut outcome) = (Instant::now(), Outcome::default());
+    for faults in plan.chunk_by(|one, next| one.damage.is_none() && next.damage.is_none()) {
+        let is_damage = faults[0].damage.is_some();
+        if is_damage && let Err(problem) = settle::caught_up(cluster).await {
+            outcome.problem = Some(problem.context("before damage"));
+            break;
+        }
+        began += began
+            .elapsed()
+            .saturating_sub(Duration::from_millis(faults[0].at_ms));
+        let all = faults.iter().map(|fault| async move {
+            sleep_until(began + Duration::from_millis(fault.at_ms)).await;
+            carry_out(cluster, fault, clock).await
+        });
+        for (episode, files) in futures::future::try_join_all(all).await? {
+            outcome.episodes.push(episode);
+            outcome.files_damaged += files;
+        }
+        if is_damage && let Err(problem) = settle::caught_up(cluster).await {
+            outcome.problem = Some(problem.context(faults[0].to_string()));
+            break;
+        }
+    }
+    Ok(outcome)
+}
+
+/// Also returns the number of files that it has damaged.
+async fn carry_out(
+    cluster: &Cluster,
+    fault: &Fault,
     clock: Clock,
-) -> anyhow::Result<Vec<Episode>> {
-    let began = Instant::now();
-    let one = |fault: Fault| async move {
-        sleep_until(began + Duration::from_millis(fault.at_ms)).await;
-        let places = resolve(cluster, fault.target).await;
-        print_note(&format!("{fault}: {places:?}"));
-        let began_us = clock.us();
-        begin(cluster, &fault, &places).await?;
-        if !matches!(fault.kind, Kind::Restart | Kind::Committer) {
-            // The length is part of the plan; there is no condition to wait for.
-            sleep(Duration::from_millis(fault.lasts_ms)).await;
-        }
-        end(cluster, &fault, &places)?;
-        print_note(&format!("over: {} {}", fault.kind.name(), fault.target));
-        for place in places {
-            recovered(cluster, place).await;
-        }
-        // The node that lost its disk remains a silent voter.
-        let ended_us = if fault.kind == Kind::Wipe {
-            u64::MAX
-        } else {
-            clock.us()
-        };
-        anyhow::Ok(Episode {
-            name: fault.kind.name(),
-            during_us: began_us..ended_us,
-            limit: limit(&fault, cluster.nodes.len()),
-        })
+) -> anyhow::Result<(Episode, usize)> {
+    let places = resolve(cluster, fault.target).await;
+    print_note(&format!("{fault}: {places:?}"));
+    let (began_us, lasts) = (clock.us(), Duration::from_millis(fault.lasts_ms));
+    begin(cluster, fault, &places).await?;
+    let mut files = 0;
+    if let Some(damage) = &fault.damage {
+        files = damage::inflict(cluster, places[0], damage, lasts).await?;
+    } else if !matches!(fault.kind, Kind::Restart | Kind::Committer) {
+        // The length is part of the plan; there is no condition to wait for.
+        sleep(lasts).await;
+    }
+    end(cluster, fault, &places)?;
+    print_note(&format!("over: {} {}", fault.kind.name(), fault.target));
+    for place in places {
+        recovered(cluster, place).await;
+    }
+    // The node that lost its disk remains a silent voter.
+    let ended_us = if fault.kind == Kind::Wipe {
+        u64::MAX
+    } else {
+        clock.us()
     };
-    futures::future::try_join_all(plan.iter().map(|fault| one(*fault))).await
+    let episode = Episode {
+        name: fault.kind.name(),
+        during_us: began_us..ended_us,
+        limit: limit(fault, cluster.nodes.len()),
+    };
+    Ok((episode, files))
 }
 
 /// The nodes that a fault hits now. Node 0 if the target is not found, so that no fault is skipped.
@@ -94,7 +136,8 @@ async fn committer(cluster: &Cluster) -> Option<usize> {
     cluster.place_of(*named.iter().max_by_key(votes)?)
 }
 
-/// Breaks what the fault breaks. A rolling restart is over when it returns, and the committer's fault is in its fail points.
+/// Breaks what the fault breaks. A rolling restart is over when it returns, the committer's fault is in its fail points,
+/// and damage has steps of its own.
 async fn begin(cluster: &Cluster, fault: &Fault, places: &[usize]) -> anyhow::Result<()> {
     let mut nodes = places.iter().map(|place| &cluster.nodes[*place]);
     match fault.kind {
@@ -113,7 +156,8 @@ async fn begin(cluster: &Cluster, fault: &Fault, places: &[usize]) -> anyhow::Re
             })
         }
         Kind::Restart => rolling_restart(cluster, places).await,
-        Kind::Committer => Ok(()),
+        Kind::Clock => nodes.try_for_each(|node| node.move_clock(fault.offset_s.unwrap_or(0))),
+        Kind::Committer | Kind::Damage => Ok(()),
     }
 }
 
@@ -136,7 +180,8 @@ fn end(cluster: &Cluster, fault: &Fault, places: &[usize]) -> anyhow::Result<()>
                 cluster.nodes[from].mend_way_to(cluster.nodes[to].address())
             })
         }
-        Kind::Restart | Kind::Committer => Ok(()),
+        Kind::Clock => nodes.try_for_each(|node| node.move_clock(0)),
+        Kind::Restart | Kind::Committer | Kind::Damage => Ok(()),
     }
 }
 
@@ -193,6 +238,7 @@ async fn recovered(cluster: &Cluster, place: usize) {
 fn limit(fault: &Fault, nodes: usize) -> Option<Duration> {
     match (fault.kind, fault.target) {
         _ if nodes < 3 => None,
+        _ if fault.damage.is_some_and(|it| it.when == When::OthersLag) => None,
         (Kind::Restart, _) => Some(OPERATION_MAX),
         (_, Target::All) => None,
         (Kind::Stop | Kind::Partition | Kind::Oneway, _) => Some(FAILOVER_MAX),

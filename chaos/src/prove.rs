@@ -102,6 +102,8 @@ fn cut_off(at_ms: u64, lasts_ms: u64) -> Fault {
         kind: Kind::Partition,
         target: Target::Committer,
         is_mute: false,
+        offset_s: None,
+        damage: None,
     }
 }
 
@@ -202,6 +204,7 @@ fn scenario(proof: &Proof, is_broken: bool, run: String, tools: &Tools) -> Scena
                 first,
                 ..FailPoints::default()
             },
+            moves_clocks: false,
             run,
         },
         load: Load {
@@ -221,5 +224,6 @@ fn scenario(proof: &Proof, is_broken: bool, run: String, tools: &Tools) -> Scena
         silence_slack: None,
         python: tools.python.clone(),
         has_bucket: false,
+        variables: Vec::new(),
     }
 }

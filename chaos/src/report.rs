@@ -36,6 +36,12 @@ pub struct Counts {
     pub resumed_from_lake: u64,
     /// Queries that were answered during the load.
     pub queries: u64,
+    /// Faults or operations that were carried out.
+    pub faults: usize,
+    /// Files that were damaged.
+    pub files_damaged: usize,
+    /// Lines of the nodes' logs and metrics that report damage.
+    pub damage_reports: usize,
     /// Longest time without an acknowledgement, milliseconds, by tenant.
     pub longest_silence_ms: BTreeMap<String, u64>,
 }
@@ -152,6 +158,9 @@ impl Report {
             resumed,
             resumed_from_lake,
             queries,
+            faults,
+            files_damaged,
+            damage_reports,
             longest_silence_ms,
         } = counts;
         let mut line = |content: String| {
@@ -164,8 +173,10 @@ impl Report {
             "{sent_again} batches sent again, {reroutings} changes of the routing, {resumed} subscriptions resumed ({resumed_from_lake} from the lake), {queries} queries during the load"
         ));
         line(format!(
-            "{} faults; longest time without an acknowledgement, ms: {longest_silence_ms:?}",
-            self.plan.len()
+            "{faults} faults; longest time without an acknowledgement, ms: {longest_silence_ms:?}"
+        ));
+        line(format!(
+            "{files_damaged} files damaged, {damage_reports} reports of damage"
         ));
         for (name, silence) in &self.silences {
             line(format!(

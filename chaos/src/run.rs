@@ -19,7 +19,7 @@ use crate::report::{Counts, Report, listed, troubles};
 use crate::shell::print_note;
 use crate::silence::{self, Episode};
 use crate::workload::{Load, Shared, Times, Workload};
-use crate::{iceberg, nemesis, settle};
+use crate::{alarms, iceberg, nemesis, settle};
 
 /// The definition of a run.
 #[derive(Clone, Debug)]
@@ -44,11 +44,22 @@ pub struct Scenario {
     pub python: Option<PathBuf>,
     /// Whether the lake is in a slow and failing bucket, and events are spread over months.
     pub has_bucket: bool,
+    /// Settings of all nodes that replace those of the run, named as variables without their prefix.
+    pub variables: Vec<(String, String)>,
 }
 
 /// Replicas of a shard.
 const REPLICAS: usize = 3;
 const LOOK_AFTER: Duration = Duration::from_millis(50);
+/// With these, every job that deletes by age runs while a clock is wrong. No event is that old.
+const DELETING_BY_AGE: [(&str, &str); 6] = [
+    ("LAKE_RETENTION", "100d"),
+    ("LAKE_RETENTION_INTERVAL", "4s"),
+    ("LAKE_SNAPSHOT_RETENTION", "60s"),
+    ("LAKE_EXPIRY_INTERVAL", "4s"),
+    ("LAKE_ORPHAN_AGE", "1h"),
+    ("LAKE_ORPHAN_INTERVAL", "3s"),
+];
 
 /// Runs it under `dir`.
 ///
@@ -73,12 +84,17 @@ pub async fn run(
         None
     };
     let lake = dir.join("lake").display().to_string();
-    let variables = match &bucket {
+    let mut variables = match &bucket {
         Some(bucket) => bucket.node_settings(),
         // A day takes the folder of a SQLite catalog away.
         None if scenario.day.is_some() => vec![("LAKE_DIR", lake)],
         None => vec![("LAKE_WAREHOUSE", format!("file://{lake}"))],
     };
+    if scenario.cluster.moves_clocks {
+        variables.extend(DELETING_BY_AGE.map(|(name, value)| (name, value.to_owned())));
+    }
+    let given = scenario.variables.iter();
+    variables.extend(given.map(|(name, value)| (name.as_str(), value.clone())));
     let cluster = Arc::new(Cluster::start(&scenario.cluster, &variables, dir, network)?);
     let keeper = keep(&cluster);
     let mut run = Run {
@@ -135,12 +151,15 @@ impl Run<'_> {
             .collect();
         let times = if self.bucket.is_some() {
             Times::months_until_now()
+        } else if self.scenario.cluster.moves_clocks {
+            Times::last_hour()
         } else {
             Times::OneHour
         };
         let shared = Arc::new(Shared::new(endpoints, self.scenario.seed, times));
         let mut workload = Workload::start(&self.scenario.load, &shared);
         workload.start_probes(&self.scenario.load);
+        let mut files_damaged = 0;
         if let Some(day) = self.scenario.day {
             let done = Box::pin(day.run(&self.cluster, shared.clock, &mut self.episodes)).await;
             self.note(done).await;
@@ -150,10 +169,14 @@ impl Run<'_> {
                 Ok(())
             };
             let faults = nemesis::run(&self.cluster, &self.scenario.plan, shared.clock);
-            (self.episodes, ()) = tokio::try_join!(faults, load)?;
+            let (outcome, ()) = tokio::try_join!(faults, load)?;
+            (self.episodes, files_damaged) = (outcome.episodes, outcome.files_damaged);
+            self.note(outcome.problem.map_or(Ok(()), Err)).await;
         }
-        self.heal(&shared, &mut workload).await?;
-        let mut reads = self.read().await;
+        let mut reads = Vec::new();
+        if self.heal(&shared, &mut workload).await? {
+            reads = self.read().await;
+        }
         let (during, subscribers) = workload.stop().await;
         let queries = during.len() as u64;
         self.problems.extend(
@@ -164,6 +187,11 @@ impl Run<'_> {
         reads.extend(during);
         reads.extend(subscribers.iter().map(|followed| followed.read()));
         let resumed = subscribers.iter().map(|followed| followed.resumed()).sum();
+        let alarms = alarms::of_damage(&self.cluster)?;
+        if let Some(alarm) = alarms.first().filter(|_| files_damaged == 0) {
+            self.problems
+                .push(format!("a false alarm of damage: {alarm}"));
+        }
         Ok(self.verdict(
             &shared,
             &reads,
@@ -171,19 +199,26 @@ impl Run<'_> {
                 queries,
                 resumed,
                 resumed_from_lake: subscribers.iter().map(|it| it.resumed_from_lake()).sum(),
+                faults: self.episodes.len(),
+                files_damaged,
+                damage_reports: alarms.len(),
                 ..Counts::default()
             },
         ))
     }
 
-    /// Whole again, in use again, and at rest.
-    async fn heal(&mut self, shared: &Shared, workload: &mut Workload) -> anyhow::Result<()> {
+    /// Whole again, in use again, and at rest. Returns false if the cluster stays broken: further waits would fail too.
+    async fn heal(&mut self, shared: &Shared, workload: &mut Workload) -> anyhow::Result<bool> {
         print_note("everything is healed");
         if let Some(bucket) = &self.bucket {
             self.bucket_counts = bucket.heal();
         }
         self.cluster.heal()?;
-        self.note(settle::whole(&self.cluster, 1).await).await;
+        let whole = settle::whole(&self.cluster, 1).await;
+        if !self.note(whole.map(|()| true)).await {
+            workload.stop_senders().await;
+            return Ok(false);
+        }
         self.note(settle::writable(shared, workload).await).await;
         if self.scenario.load.has_absences {
             self.note(settle::resumed_from_lake(workload).await).await;
@@ -191,7 +226,7 @@ impl Run<'_> {
         workload.stop_senders().await;
         self.note(settle::quiet(&self.cluster, workload).await)
             .await;
-        Ok(())
+        Ok(true)
     }
 
     /// A problem is noted with how the nodes see their shards at the time.
@@ -256,6 +291,9 @@ impl Run<'_> {
             queries,
             resumed,
             resumed_from_lake,
+            faults,
+            files_damaged,
+            damage_reports,
             ..
         } = counts;
         let (attempts_failed, sent_again) = (shared.refused(), shared.resent());
@@ -274,6 +312,9 @@ impl Run<'_> {
                 queries,
                 resumed,
                 resumed_from_lake,
+                faults,
+                files_damaged,
+                damage_reports,
                 attempts_failed,
                 sent_again,
                 reroutings: shared.reroutings(),

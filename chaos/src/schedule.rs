@@ -1,11 +1,14 @@
 //! The plan of faults: a pure function of the seed.
 
+use crate::damage::{Damage, Harm, Logs, MILLION, When};
 use crate::fault::{Fault, Kind, Target};
 use crate::random::Random;
 
 /// Load without faults first, so that there is something to lose; and last, so that a fault ends within the run.
 const CALM_MS: u64 = 3_000;
 const STREAM: u64 = 1;
+/// The sizes of a clock's jumps: from ten seconds to a year. A jump has a half to all of one.
+const JUMPS_S: [i64; 6] = [10, 600, 2 * 3_600, 4 * 86_400, 90 * 86_400, 365 * 86_400];
 
 /// The limits of a random plan.
 #[derive(Clone, Debug)]
@@ -53,12 +56,14 @@ fn draw(random: &mut Random, kinds: &[Kind], bounds: &Bounds, at_ms: u64, end_ms
         Kind::Stop => (1_000, 30_000),
         Kind::Partition | Kind::Oneway => (2_000, 15_000),
         Kind::Full => (3_000, 10_000),
+        Kind::Clock => (4_000, 12_000),
+        Kind::Damage => (2_000, 6_000),
         Kind::Restart | Kind::Committer => (200, 1_000),
     };
     let lasts_ms = random
         .between(least, most)
         .min((bounds.duration_ms / 3).max(least))
-        .min((end_ms - at_ms).max(least));
+        .min((end_ms - at_ms).max(least.min(CALM_MS)));
     let target = target(random, kind, bounds);
     Fault {
         at_ms,
@@ -66,7 +71,34 @@ fn draw(random: &mut Random, kinds: &[Kind], bounds: &Bounds, at_ms: u64, end_ms
         kind,
         target,
         is_mute: random.once_in(2),
+        offset_s: (kind == Kind::Clock).then(|| jump_s(random)),
+        damage: (kind == Kind::Damage).then(|| damage(random, target)),
     }
+}
+
+/// The log is mostly the one in which the target has its role.
+fn damage(random: &mut Random, target: Target) -> Damage {
+    let when = [When::Running, When::Killed, When::OthersLag][random.place(3)];
+    let logs = match target {
+        Target::Committer => Logs::Control,
+        Target::Leader(shard) | Target::Follower(shard) if when != When::OthersLag => {
+            Logs::Shard(shard)
+        }
+        _ => Logs::Shards,
+    };
+    Damage {
+        when,
+        logs,
+        is_in_wal: random.once_in(2),
+        harm: [Harm::Flip, Harm::Zero, Harm::Cut, Harm::Delete][random.place(4)],
+        position_ppm: random.between(0, MILLION),
+    }
+}
+
+fn jump_s(random: &mut Random) -> i64 {
+    let size_s = JUMPS_S[random.place(JUMPS_S.len())];
+    let jump_s = size_s * random.between(500, 1_001).cast_signed() / 1_000;
+    if random.once_in(2) { jump_s } else { -jump_s }
 }
 
 fn target(random: &mut Random, kind: Kind, bounds: &Bounds) -> Target {
@@ -75,7 +107,8 @@ fn target(random: &mut Random, kind: Kind, bounds: &Bounds) -> Target {
     let place = random.place(bounds.nodes);
     match (kind, random.between(0, 6)) {
         (Kind::Restart, _) | (Kind::Kill | Kind::Power, 0) => Target::All,
-        (_, 1) => Target::Committer,
+        // The committer also runs retention, expiry and orphan removal.
+        (_, 1) | (Kind::Clock, 0 | 4) => Target::Committer,
         (_, 2) => Target::Place(place),
         (_, 3) => Target::Follower(shard),
         _ => Target::Leader(shard),
@@ -128,6 +161,19 @@ mod tests {
                 "seed {seed}: {faults:?}"
             );
         }
+    }
+
+    #[test]
+    fn clocks_jump_both_ways_and_damage_hits_one_node() {
+        let faults = plan(7, &bounds(6_000_000));
+        let jumps = Vec::from_iter(faults.iter().filter_map(|fault| fault.offset_s));
+        for range in [5..11, 180 * 86_400..366 * 86_400] {
+            assert!(jumps.iter().any(|jump| range.contains(jump)));
+            assert!(jumps.iter().any(|jump| range.contains(&-jump)));
+        }
+        let is_single = |fault: &&Fault| matches!(fault.kind, Kind::Clock | Kind::Damage);
+        let mut single = faults.iter().filter(is_single);
+        assert!(single.all(|fault| fault.target != Target::All));
     }
 
     /// The run of `tests/smoke.rs`.

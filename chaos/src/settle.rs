@@ -76,6 +76,36 @@ pub async fn whole(cluster: &Cluster, voters_min: usize) -> anyhow::Result<()> {
     .await
 }
 
+/// Waits until every replica votes, and has the events that any had at the start of the wait.
+pub(crate) async fn caught_up(cluster: &Cluster) -> anyhow::Result<()> {
+    let mut wanted = None;
+    until("all replicas have caught up", WHOLE_MAX, async || {
+        let mut replicas = Vec::new();
+        for (place, status) in cluster.statuses().await.into_iter().enumerate() {
+            let status = status.ok_or_else(|| anyhow!("node {place} does not answer"))?;
+            anyhow::ensure!(
+                status.outages.is_empty(),
+                "node {place}: {:?}",
+                status.outages
+            );
+            replicas.extend(status.shards.into_iter().map(|shard| (place, shard)));
+        }
+        let wanted: &Vec<_> = wanted.get_or_insert_with(|| replicas.clone());
+        for (place, replica) in &replicas {
+            let mut peers = wanted.iter().filter(|(_, it)| it.shard == replica.shard);
+            anyhow::ensure!(
+                replica.leader_node > 0
+                    && ["leader", "follower"].contains(&replica.role.as_str())
+                    && replica.voters.len() == cluster.nodes.len()
+                    && peers.all(|(_, peer)| peer.tail_seq <= replica.tail_seq),
+                "node {place}: {replica:?}"
+            );
+        }
+        Ok(())
+    })
+    .await
+}
+
 /// Each tenant gets an acknowledgement from now on; those that are spread write to every shard.
 ///
 /// # Errors

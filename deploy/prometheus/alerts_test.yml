@@ -154,6 +154,18 @@ tests:
               runbook: docs/monitoring/WatershedArchivingFails.md
   - interval: 1m
     input_series:
+      - { series: 'watershed_hot_damaged_replicas{job="watershed"}', values: 0+0x20 1+0x20 }
+    alert_rule_test:
+      - { alertname: WatershedReplicaDamaged, eval_time: 20m }
+      - alertname: WatershedReplicaDamaged
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: { job: watershed, severity: warning }
+            exp_annotations:
+              summary: A node has found a file of its hot tier damaged
+              runbook: docs/monitoring/WatershedReplicaDamaged.md
+  - interval: 1m
+    input_series:
       - { series: 'watershed_archive_backlog_bytes{job="watershed"}', values: 10+0x20 90+0x20 }
       - { series: 'watershed_archive_backlog_max_bytes{job="watershed"}', values: 100+0x20 100+0x20 }
     alert_rule_test:
@@ -179,6 +191,21 @@ tests:
               runbook: docs/monitoring/WatershedDeadLetters.md
   - interval: 1m
     input_series:
+      - { series: 'watershed_lake_damaged_files{job="watershed"}', values: 0+0x20 1+0x20 0+0x40 }
+      - { series: 'watershed_lake_missing_files{job="watershed"}', values: 0+0x60 1+0x20 }
+    alert_rule_test:
+      - { alertname: WatershedLakeDamaged, eval_time: 21m }
+      - alertname: WatershedLakeDamaged
+        eval_time: 40m
+        exp_alerts: &lake_damaged
+          - exp_labels: { job: watershed, severity: critical }
+            exp_annotations:
+              summary: Files of the lake are damaged or missing
+              runbook: docs/monitoring/WatershedLakeDamaged.md
+      - { alertname: WatershedLakeDamaged, eval_time: 55m }
+      - { alertname: WatershedLakeDamaged, eval_time: 80m, exp_alerts: *lake_damaged }
+  - interval: 1m
+    input_series:
       - { series: 'watershed_maintenance_failing_jobs{job="watershed"}', values: 0+0x20 1+0x20 }
     alert_rule_test:
       - { alertname: WatershedMaintenanceFailing, eval_time: 30m }
@@ -189,6 +216,18 @@ tests:
             exp_annotations:
               summary: Maintenance of the lake keeps failing
               runbook: docs/monitoring/WatershedMaintenanceFailing.md
+  - interval: 1m
+    input_series:
+      - { series: 'watershed_clock_in_doubt{job="watershed"}', values: 0+0x20 1+0x20 }
+    alert_rule_test:
+      - { alertname: WatershedClockInDoubt, eval_time: 24m }
+      - alertname: WatershedClockInDoubt
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: watershed, severity: warning }
+            exp_annotations:
+              summary: A clock is wrong or has jumped, so retention waits
+              runbook: docs/monitoring/WatershedClockInDoubt.md
   - interval: 1m
     input_series:
       - { series: 'watershed_requests_refused_total{reason="unavailable",job="watershed"}', values: 0+0x20 0+60x20 }

@@ -9,7 +9,7 @@ use watershed_client::DescribeClusterResponse;
 use crate::authority::Authority;
 use crate::ports::free_port;
 use crate::server::Server;
-use crate::until;
+use crate::{binary, until};
 
 /// Makes a cluster distribute every query that it can.
 pub const DISTRIBUTED: (&str, &str) = ("WATERSHED_QUERY_DISTRIBUTION_ROWS", "0");
@@ -21,6 +21,7 @@ pub const SPILLING: (&str, &str) = ("WATERSHED_DISABLED_OPTIMIZATIONS", "in_memo
 pub struct Cluster {
     /// The processes.
     pub nodes: Vec<Option<Server>>,
+    program: PathBuf,
     dir: PathBuf,
     addresses: Vec<String>,
     founders: String,
@@ -73,7 +74,13 @@ impl Cluster {
         environment: &[(&'static str, &'static str)],
     ) -> Self {
         std::fs::write(dir.join("secret"), "a secret of a test").expect("a secret");
-        Self::start_at(dir, free_addresses(count), environment, BTreeMap::new())
+        Self::start_at(
+            &binary(),
+            dir,
+            free_addresses(count),
+            environment,
+            BTreeMap::new(),
+        )
     }
 
     /// Nodes of which each has another value of one environment variable.
@@ -87,13 +94,34 @@ impl Cluster {
         values: &[&str],
         environment: &[(&'static str, &'static str)],
     ) -> Self {
+        Self::start_program(&binary(), dir, name, values, environment)
+    }
+
+    /// The same with another program, such as a released one.
+    ///
+    /// # Panics
+    /// When one does not start.
+    #[must_use]
+    pub fn start_program(
+        program: &Path,
+        dir: &Path,
+        name: &'static str,
+        values: &[&str],
+        environment: &[(&'static str, &'static str)],
+    ) -> Self {
         std::fs::write(dir.join("secret"), "a secret of a test").expect("a secret");
         let overrides = values
             .iter()
             .map(|value| (name, (*value).to_owned()))
             .enumerate()
             .collect();
-        Self::start_at(dir, free_addresses(values.len()), environment, overrides)
+        Self::start_at(
+            program,
+            dir,
+            free_addresses(values.len()),
+            environment,
+            overrides,
+        )
     }
 
     /// Changes a node's variable of [`Cluster::start_each_with`] from its next start on.
@@ -113,10 +141,11 @@ impl Cluster {
         let addresses = (0..count)
             .map(|place| format!("{}:{}", host(place), free_port()))
             .collect();
-        Self::start_at(dir, addresses, &[DISTRIBUTED], BTreeMap::new())
+        Self::start_at(&binary(), dir, addresses, &[DISTRIBUTED], BTreeMap::new())
     }
 
     fn start_at(
+        program: &Path,
         dir: &Path,
         addresses: Vec<String>,
         environment: &[(&'static str, &'static str)],
@@ -126,6 +155,7 @@ impl Cluster {
             (dir.to_owned(), addresses.join(","), environment.to_vec());
         let mut cluster = Self {
             nodes: Vec::new(),
+            program: program.to_owned(),
             dir,
             addresses,
             founders,
@@ -171,7 +201,7 @@ impl Cluster {
                 .map(|(name, value)| (*name, value.as_str())),
         );
         let data_dir = self.dir.join(format!("node-{place}"));
-        Server::start_with(&data_dir, &[], &settings)
+        Server::start_binary(&self.program, &data_dir, &[], &settings)
             .unwrap_or_else(|| panic!("node {place} does not start"))
     }
 
@@ -262,6 +292,11 @@ impl Cluster {
         for (place, node) in places.iter().zip(self.start_all(places)) {
             self.nodes[*place] = node;
         }
+    }
+
+    /// The program of nodes that are started from now on.
+    pub fn set_program(&mut self, program: &Path) {
+        program.clone_into(&mut self.program);
     }
 
     /// Environment variables of nodes that are started from now on, beside what a cluster needs.

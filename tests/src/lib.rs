@@ -6,6 +6,7 @@ pub mod authority;
 pub mod browser;
 pub mod cluster;
 pub mod curl;
+pub mod damage;
 pub mod debezium;
 pub mod disk;
 pub mod flight;

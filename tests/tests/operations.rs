@@ -3,6 +3,7 @@
 mod alerts;
 mod busy_shard;
 mod catalog;
+mod damage;
 mod disaster;
 mod fleet;
 mod keys;

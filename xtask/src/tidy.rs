@@ -1,6 +1,7 @@
 //! Project rules that no linter knows: dependencies between crates and modules, the shape of files, and prose.
 
 mod boundaries;
+mod clocks;
 mod cycles;
 mod futures;
 mod layers;
@@ -59,6 +60,8 @@ pub(crate) fn faults(root: &Path) -> anyhow::Result<Vec<String>> {
         }
     }
     faults.extend(manual::faults(&pages));
+    let listed = pages.get(clocks::PAGE).map_or("", String::as_str);
+    faults.extend(clocks::faults(listed, &sources));
     faults.extend(manual::dead_released_links(root));
     let mut crates = BTreeMap::<_, Vec<_>>::new();
     for (name, text) in &sources {

@@ -4,6 +4,10 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::time::Duration;
 
+use anyhow::Context as _;
+use watershed_test_support::clock::Clock;
+
+use crate::damage::Damage;
 use crate::shell::run;
 
 use super::Settings;
@@ -24,6 +28,7 @@ pub struct Node {
     at: Place,
     disk: Disk,
     process: Process,
+    clock: Option<Clock>,
 }
 
 /// A locally administered hardware address.
@@ -33,11 +38,15 @@ impl Node {
     pub(super) fn create(
         at: Place,
         settings: &Settings,
-        environment: Vec<(String, String)>,
+        mut environment: Vec<(String, String)>,
         dir: &Path,
     ) -> anyhow::Result<Self> {
         let name = format!("node-{}", at.place);
         let disk = Disk::create(dir, &name)?;
+        let clock = settings.moves_clocks.then(Clock::new).transpose()?;
+        let variables = clock.iter().flat_map(Clock::variables);
+        environment
+            .extend(variables.map(|(name, path)| (name.to_owned(), path.display().to_string())));
         let launch = Launch {
             place: at.place,
             namespace: at.name.clone(),
@@ -51,6 +60,7 @@ impl Node {
             at,
             disk,
             process: Process::new(launch),
+            clock,
         })
     }
 
@@ -194,6 +204,22 @@ impl Node {
     /// When the old one cannot be taken away.
     pub fn lose_disk(&self) -> anyhow::Result<()> {
         self.process.kill_and(|| self.disk.replace())
+    }
+
+    /// Sets its wall clock ahead of the right time, or behind it. That outlasts a restart.
+    pub(crate) fn move_clock(&self, offset_s: i64) -> anyhow::Result<()> {
+        let clock = self.clock.as_ref().context("its clock cannot be moved")?;
+        clock.set_offset_seconds(offset_s)
+    }
+
+    /// Damages files, and returns a description for each.
+    pub(crate) fn damage(&self, damage: &Damage) -> anyhow::Result<Vec<String>> {
+        Ok(damage.apply(&self.disk.at)?)
+    }
+
+    /// The output of all its processes.
+    pub(crate) fn log(&self) -> String {
+        self.process.log()
     }
 
     /// Lets it run, and starts it; fail points that were drawn are for the time before.

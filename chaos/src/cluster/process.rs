@@ -230,6 +230,10 @@ impl Process {
         self.start()
     }
 
+    pub(super) fn log(&self) -> String {
+        String::from_utf8_lossy(&std::fs::read(&self.launch.log).unwrap_or_default()).into_owned()
+    }
+
     pub(super) fn exits(&self) -> Vec<Exit> {
         self.state().exits.clone()
     }

@@ -14,6 +14,11 @@ const AGES_MAX_S: [u64; 4] = [1, 3 * HOUR_S, 48 * HOUR_S, 90 * 24 * HOUR_S];
 pub enum Times {
     /// Within one hour of the past.
     OneHour,
+    /// Within the hour before the run, so that a retention keeps them.
+    LastHour {
+        /// The end of that hour, in seconds since 1970.
+        until_s: u64,
+    },
     /// Current, late and historical events, which need partitions of every span.
     Months {
         /// The newest time, in seconds since 1970.
@@ -23,16 +28,19 @@ pub enum Times {
 
 impl Times {
     pub(crate) fn months_until_now() -> Self {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        Self::Months {
-            until_s: now.unwrap_or_default().as_secs(),
-        }
+        Self::Months { until_s: now_s() }
+    }
+
+    pub(crate) fn last_hour() -> Self {
+        Self::LastHour { until_s: now_s() }
     }
 
     pub(super) fn start_ns(self, id: u64) -> u64 {
+        // The upper half is the sender. All start at the same time, or most events would be late.
+        let within_hour_ns = id % (1 << 32) % 1_000_000 * 1_000_000;
         match self {
-            // The upper half is the sender. All start at the same time, or most events would be late.
-            Self::OneHour => START_NS + id % (1 << 32) % 1_000_000 * 1_000_000,
+            Self::OneHour => START_NS + within_hour_ns,
+            Self::LastHour { until_s } => (until_s - HOUR_S) * 1_000_000_000 + within_hour_ns,
             Self::Months { until_s } => {
                 let mut random = Random::new(id, 0);
                 let age_max_s = AGES_MAX_S[random.place(AGES_MAX_S.len())];
@@ -40,4 +48,9 @@ impl Times {
             }
         }
     }
+}
+
+fn now_s() -> u64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    now.unwrap_or_default().as_secs()
 }

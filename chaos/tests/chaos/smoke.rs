@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use watershed_test_support::{binary, require_root, seed, target};
+use watershed_test_support::{assert_contains, binary, require_root, seed, target};
 
 /// Its plan has each of the four kinds; see `a_plan_of_each_kind`.
 const SEED: &str = "14";
@@ -12,13 +12,9 @@ const SEED_OF_OWN: &str = "790";
 const FAULTS: &str = "kill,stop,partition,restart";
 const DURATION: &str = "40s";
 
-fn chaos(result: &Path) -> Command {
+fn chaos(server: &Path, result: &Path) -> Command {
     let mut chaos = Command::new(env!("CARGO_BIN_EXE_watershed-chaos"));
-    chaos
-        .arg("--server")
-        .arg(binary())
-        .arg("--json")
-        .arg(result);
+    chaos.arg("--server").arg(server).arg("--json").arg(result);
     let python = target().join("foreign/python/bin/python");
     assert!(python.exists(), "no PyIceberg: run `cargo xtask prepare`");
     chaos.arg("--python").arg(python);
@@ -39,6 +35,20 @@ fn nothing_acknowledged_is_lost_whatever_happens_to_a_node() {
     ]);
 }
 
+/// Returns the report of a run that must end with `code`.
+fn report_of(server: &Path, flags: &[&str], code: i32) -> serde_json::Value {
+    require_root();
+    let dir = tempfile::tempdir().expect("a folder");
+    let result = dir.path().join("result.json");
+    let status = chaos(server, &result)
+        .args(flags)
+        .status()
+        .expect("it runs");
+    let report = std::fs::read_to_string(&result).unwrap_or_default();
+    assert_eq!(status.code(), Some(code), "{status}: {report}");
+    serde_json::from_str(&report).expect("JSON")
+}
+
 /// Returns the report of a run that must pass. It shares the machine with other tests.
 fn run(flags: &[&str]) -> serde_json::Value {
     run_alone(&[&["--silence-slack", "4s"], flags].concat())
@@ -46,15 +56,7 @@ fn run(flags: &[&str]) -> serde_json::Value {
 
 /// The same with the limits of silence that the documentation promises.
 fn run_alone(flags: &[&str]) -> serde_json::Value {
-    require_root();
-    let dir = tempfile::tempdir().expect("a folder");
-    let result = dir.path().join("result.json");
-    let mut chaos = chaos(&result);
-    chaos.args(flags);
-    let status = chaos.status().expect("it runs");
-    let report = std::fs::read_to_string(&result).unwrap_or_default();
-    assert!(status.success(), "{status}: {report}");
-    let report: serde_json::Value = serde_json::from_str(&report).expect("JSON");
+    let report = report_of(&binary(), flags, 0);
     let count = |name: &str| report["counts"][name].as_u64().expect("a count");
     assert!(count("acknowledged") > 500, "there was a load: {report}");
     assert!(
@@ -75,6 +77,68 @@ fn run_alone(flags: &[&str]) -> serde_json::Value {
 
 mod long {
     use super::*;
+
+    /// The committer's clock is 351 days ahead, and later 312 days behind.
+    const CLOCKS: &str = "--seed 1984 --duration 30s --faults clock --rate 100";
+    /// Twice, a bit flips in the middle of each shard's write-ahead log while another node lags.
+    const FLIPS: &str =
+        "--seed 53254 --duration 20s --faults damage --rate 100 --set flush_interval=30s";
+
+    fn run_line(flags: &str) -> serde_json::Value {
+        run(&Vec::from_iter(flags.split(' ')))
+    }
+
+    /// Returns the report of a run in which release 0.1.4 must lose events.
+    fn lose_with_the_release(flags: &str) -> serde_json::Value {
+        let dir = tempfile::tempdir().expect("a folder");
+        let server = watershed_tests::released::binary("0866123", dir.path().join("released"));
+        let report = report_of(&server, &Vec::from_iter(flags.split(' ')), 1);
+        assert_contains(&report["troubles"].to_string(), "Lost (node");
+        report
+    }
+
+    #[test]
+    fn clock_that_is_a_year_wrong_loses_nothing() {
+        run_line(CLOCKS);
+    }
+
+    #[test]
+    fn release_without_checks_of_clocks_loses_events_and_stops_archiving() {
+        // Its orphan removal would destroy the table, which hides both.
+        let flags = format!("{CLOCKS} --set lake.orphan_interval=0s");
+        let problems = lose_with_the_release(&flags)["problems"].to_string();
+        assert_contains(&problems, "are hot at");
+    }
+
+    #[test]
+    fn flipped_bit_beside_a_lagging_node_is_reported_and_loses_nothing() {
+        let report = run_line(FLIPS);
+        assert!(
+            report["counts"]["damage_reports"].as_u64() > Some(0),
+            "{report}"
+        );
+    }
+
+    #[test]
+    fn release_without_checks_of_write_ahead_logs_loses_events() {
+        lose_with_the_release(FLIPS);
+    }
+
+    #[test]
+    fn random_clocks_and_damage_lose_hide_and_repeat_nothing() {
+        let seed = seed(14);
+        run_line(&format!(
+            "--seed {seed} --duration 90s --faults clock,damage,kill --rate 200"
+        ));
+    }
+
+    #[test]
+    fn kills_and_power_cuts_raise_no_alarm_of_damage() {
+        let seed = seed(14);
+        run_line(&format!(
+            "--seed {seed} --duration 60s --faults kill,power --rate 200"
+        ));
+    }
 
     /// Each node takes another tenant for one without a table of its own, and dies or hangs between two steps of archiving, those
     /// between the tables of a commit among them.

@@ -165,7 +165,7 @@ impl Caller {
 
     async fn change(&self, change: Change) -> Result<Keys, Refusal> {
         let change = KeyChange {
-            at_ms: now_ms(),
+            at_ms: self.keyring.log.change_time_ms(),
             change: Some(change),
         };
         self.keyring.log.change(change).await.map_err(|error| {

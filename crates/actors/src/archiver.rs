@@ -17,6 +17,8 @@ mod merging;
 mod read_back;
 mod read_dead_letters;
 mod reconcile;
+mod refill;
+mod scrub;
 mod stage;
 mod waiting;
 mod watch;
@@ -44,7 +46,7 @@ use crate::{DeletionStep, Settings, StartError};
 pub use committer::MaintenanceError;
 pub use error::ArchiveError;
 pub use maintenance::DELETION_CANCELLED;
-pub(crate) use reconcile::replace_lost_shards;
+pub(crate) use reconcile::Watermarks;
 
 use check::LakeCheck;
 use maintenance::{Mandate, Scheduler, Shared};
@@ -435,10 +437,11 @@ impl ArchiverHandle {
             .map_err(StartError::storage)?;
         let mut tasks = JoinSet::new();
         let (age, every) = (settings.hot_retention, settings.maintenance.expiry_interval);
-        let [trim, watch, audit] = [(); 3].map(|()| check.clone());
+        let [trim, watch, audit, scrub] = [(); 4].map(|()| check.clone());
         tasks.spawn(restarted("trimming", move || trim.clone().trim(age)));
         tasks.spawn(restarted("table-check", move || watch.clone().watch(every)));
         tasks.spawn(restarted("file-check", move || audit.clone().audit()));
+        tasks.spawn(restarted("scrub", move || scrub.clone().scrub()));
         let (actor, _joined) =
             ArchiverActor::spawn_linked(None, ArchiverActor, archiver, supervisor.clone()).await?;
         let scheduler = Scheduler::starter(

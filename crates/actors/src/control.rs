@@ -1,7 +1,9 @@
 //! The control group: the state of the cluster, and the operations and tasks that act on it.
 
+pub(crate) mod clocks;
 pub(crate) mod controller;
 mod handle;
+pub(crate) mod healing;
 pub(crate) mod health;
 pub(crate) mod jobs;
 pub(crate) mod key_log;

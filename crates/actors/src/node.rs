@@ -1,5 +1,6 @@
 //! Everything local: the shards of this node, the routing, the budget, the actors.
 
+mod clock;
 pub(crate) mod gateway;
 mod lake;
 mod meters;
@@ -16,12 +17,13 @@ use watershed_schema::proto::{FoundCluster, JoinNode};
 use watershed_schema::{EventBatch, NodeId, TenantId};
 use watershed_supervision::{Opaque, boxed};
 
-use crate::archiver::ArchiverHandle;
 use crate::archiver::hot_retention::Retention;
+use crate::archiver::{ArchiverHandle, Watermarks};
 use crate::common::supervisor::{self, Supervisor};
 use crate::common::tick::{Now, Tick as _};
 use crate::control::ControlHandle;
 use crate::control::controller::Controller;
+use crate::control::healing::Healer;
 use crate::control::objects::ObjectLog;
 use crate::control::operator::Operator;
 use crate::control::replica_manager::ReplicaManager;
@@ -99,6 +101,7 @@ struct Inner {
     objects: ObjectLog,
     replica_manager: ActorRef<Now>,
     controller: ActorRef<Now>,
+    clocks: ActorRef<Now>,
     retention: Option<ActorRef<Now>>,
     operator: Operator,
     shards: Shards,
@@ -143,13 +146,14 @@ impl Node {
         };
         let control = join(&opening, &gateway, founding).await?;
         control.announce_address(me, member);
+        let clocks = clock::start(&control, &settings, lake.as_deref(), &supervisor).await?;
         tables.open(control.clone());
         let control_log = ControlLog::new(control.clone(), settings.storage.clone());
         let control_log = control_log.start(supervisor.get_cell()).await?;
-        crate::archiver::replace_lost_shards(&settings, &control, lake.as_deref())
-            .await
-            .map_err(StartError::storage)?;
-        let replica_manager = ReplicaManager::new(opening.clone(), control.clone());
+        let ends = Watermarks::new(&settings, &control, lake.clone());
+        let healer = Healer::new(opening.clone(), control.clone(), Box::new(ends));
+        healer.replace_lost_shards().await?;
+        let mut replica_manager = ReplicaManager::new(opening.clone(), control.clone(), healer);
         replica_manager.open().await?;
         let replica_manager = replica_manager.start(supervisor.get_cell()).await?;
         let shards = Shards::new(&opening, &control);
@@ -185,6 +189,7 @@ impl Node {
             control_log,
             replica_manager,
             controller,
+            clocks,
             retention,
             operator,
             shards,
@@ -414,6 +419,7 @@ impl Node {
         if let Some(retention) = &self.inner.retention {
             retention.kill();
         }
+        self.inner.clocks.kill();
         supervisor::join(&self.inner.controller).await;
         supervisor::join(&self.inner.replica_manager).await;
         for replica in self.replicas() {

@@ -336,6 +336,8 @@ impl Subscriber {
         if from >= end {
             return Ok(None);
         }
+        let lost = (follow.shard.replica()).and_then(|replica| replica.lost_after(from));
+        let lost = lost.unwrap_or(Seq(u64::MAX)..Seq(u64::MAX));
         let mut step = match self.on_lag {
             OnLag::Drop { events } if tail.0 - from.0 > events => Step::Gap {
                 shard,
@@ -349,6 +351,12 @@ impl Subscriber {
                 to: positions.expired(),
                 reason: GapReason::Lost,
             },
+            _ if from >= lost.start => Step::Gap {
+                shard,
+                from,
+                to: lost.end.min(end),
+                reason: GapReason::Lost,
+            },
             _ if from < follow.erased.below => Step::Trimmed {
                 shard,
                 from,
@@ -357,11 +365,12 @@ impl Subscriber {
             // Boxed, to keep the future of a sleeping stream small.
             OnLag::CatchUp | OnLag::Drop { .. } => Box::pin(self.read(index)).await?,
         };
-        // A page may reach beyond a cut, or beyond a fence that came meanwhile.
-        if let Step::Events { to, .. } | Step::Trimmed { to, .. } = &mut step
-            && (self.follows.len() > 1 || cut < Seq(u64::MAX))
-        {
-            *to = end.min(*to);
+        // A page may reach beyond lost events, a cut, or a fence that came meanwhile.
+        if let Step::Events { to, .. } | Step::Trimmed { to, .. } = &mut step {
+            *to = lost.start.min(*to);
+            if self.follows.len() > 1 || cut < Seq(u64::MAX) {
+                *to = end.min(*to);
+            }
         }
         self.follows[index].next = match &step {
             Step::Events { to, .. } | Step::Trimmed { to, .. } | Step::Gap { to, .. } => *to,

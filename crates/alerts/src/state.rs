@@ -19,6 +19,8 @@ pub const SERIES_NAME: &str = "ALERTS";
 const REASON_BYTES_MAX: usize = 512;
 /// The longest time for which a rule that exceeds its limits is left out.
 const PAUSE_MS_MAX: i64 = 300_000;
+/// The clock of an earlier leader may have been ahead by this much.
+const AHEAD_MS_MAX: i64 = 60_000;
 
 /// The relation of an alert to a deletion since its last match.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -218,6 +220,25 @@ impl RuleState {
     pub fn next_ms(&self, group: &Group) -> i64 {
         let skipped = (1 << self.excesses.saturating_sub(1).min(16)) - 1;
         group.next_ms(self.done_ms + (skipped * group.interval_ms()).min(PAUSE_MS_MAX))
+    }
+
+    /// Continues from now, if a clock that was ahead has left the rule in the future. It would
+    /// otherwise neither be evaluated nor fire until then. Returns whether that was so.
+    pub fn rewind(&mut self, now_ms: i64) -> bool {
+        if self.done_ms <= now_ms + AHEAD_MS_MAX {
+            return false;
+        }
+        self.done_ms = now_ms;
+        for alert in &mut self.alerts {
+            if alert.fired_ms.is_none() {
+                alert.active_ms = alert.active_ms.min(now_ms);
+            }
+            alert.missing_ms = alert.missing_ms.map(|since_ms| since_ms.min(now_ms));
+        }
+        for sent_ms in self.sent_ms.values_mut() {
+            *sent_ms = now_ms.min(*sent_ms);
+        }
+        true
     }
 
     /// Records why the next evaluation is being repeated.

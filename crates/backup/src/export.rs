@@ -193,7 +193,7 @@ impl Job {
             Vec::from_iter(objects.filter(|object| object.kind == watershed_sourcemaps::KIND))
         {
             let Pointer { index } = serde_json::from_slice(&object.value)?;
-            let Some((json, _)) = shared.read_side_file(&format!("{FOLDER}/{index}")).await? else {
+            let Some(json) = shared.read_side_file(&format!("{FOLDER}/{index}")).await? else {
                 tracing::warn!(
                     index,
                     "the backup omits an index of source maps that is not in the lake"
@@ -208,7 +208,7 @@ impl Job {
                 );
                 if self.is_new(&name) {
                     let found = shared.read_side_file(&path).await?;
-                    let (content, _) = found.with_context(|| {
+                    let content = found.with_context(|| {
                         format!("the source map {path} is missing: upload or delete its release")
                     })?;
                     self.send(&name, content, true).await?;
@@ -323,18 +323,14 @@ impl Job {
     }
 
     async fn data_file(&mut self, table: &Pinned, file: &ExportedFile) -> anyhow::Result<String> {
-        let name = name_of(file.identity.as_bytes(), file_name(&file.path));
+        let name = name_of_data(file);
         if self.is_new(&name) {
             let place = table.place(&file.path)?;
             let mut checked = CheckedFile::open(place, file.bytes, file.is_parquet).await?;
             while !checked.is_finished() {
                 let part = checked.next_part().await?;
-                if let Some(damage) = checked.damage() {
-                    anyhow::bail!(
-                        "{} is damaged in the lake ({damage}): put a good copy back, or delete it and start once \
-                         with the setting adopt_lake=true to give up its events",
-                        file.path
-                    );
+                if let Some(reason) = checked.damage() {
+                    return Err(table.note_damage(&file.path, reason).into());
                 }
                 self.send(&name, part, checked.is_finished()).await?;
             }
@@ -384,6 +380,11 @@ impl Job {
             }
         }
     }
+}
+
+/// The name of a data file in a backup.
+pub(crate) fn name_of_data(file: &ExportedFile) -> String {
+    name_of(file.identity.as_bytes(), file_name(&file.path))
 }
 
 fn file_name(path: &str) -> &str {

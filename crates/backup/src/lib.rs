@@ -25,4 +25,7 @@ pub use create::{BackupOptions, Created, create, list};
 pub use export::{Chunks, Exporter};
 pub use manifest::Summary;
 pub use recovery::Recovery;
-pub use restore::{RestoreOptions, Restored, RestoredFromLake, restore, restore_from_lake};
+pub use restore::{
+    RestoreOptions, Restored, RestoredFiles, RestoredFromLake, restore, restore_files,
+    restore_from_lake,
+};

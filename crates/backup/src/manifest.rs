@@ -157,6 +157,13 @@ fn is_safe(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.')
 }
 
+/// The time in a backup's id such as `20261224T230500.123Z`.
+pub(crate) fn time_of(id: &str) -> Option<std::time::SystemTime> {
+    let parts = [0..4, 4..6, 6..11, 11..13, 13..id.len()].map(|range| id.get(range));
+    let [year, month, day_hour, minute, rest] = parts.map(Option::unwrap_or_default);
+    humantime::parse_rfc3339(&format!("{year}-{month}-{day_hour}:{minute}:{rest}")).ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

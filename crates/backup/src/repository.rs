@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use anyhow::Context as _;
 use bytes::Bytes;
@@ -19,7 +19,7 @@ use watershed_lake::storage::{BUCKET_SCHEMES, Files, ObjectLocation, is_in_bucke
 use watershed_schema::proto::BackupResponse;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
-use crate::manifest::{MANIFEST_BYTES_MAX, Manifest, Summary, key_of};
+use crate::manifest::{MANIFEST_BYTES_MAX, Manifest, Summary, key_of, time_of};
 use watershed_storage::Settings;
 
 /// Files that a verification reads at once.
@@ -254,7 +254,15 @@ impl Repository {
     pub(crate) async fn commit(&mut self, manifest: &Manifest) -> anyhow::Result<Summary> {
         self.scan().await?;
         self.check(manifest)?;
-        let id = humantime::format_rfc3339_millis(SystemTime::now())
+        // A restore takes the last id, also after a backup by a clock that was ahead.
+        let last = self
+            .backups()
+            .await?
+            .iter()
+            .rev()
+            .find_map(|id| time_of(id));
+        let next = last.map_or(UNIX_EPOCH, |last| last + Duration::from_millis(1));
+        let id = humantime::format_rfc3339_millis(SystemTime::now().max(next))
             .to_string()
             .replace(['-', ':'], "");
         let (name, json) = (format!("{id}.json"), serde_json::to_vec_pretty(manifest)?);

@@ -1,5 +1,6 @@
 //! Restores a backup as the data folder of a new cluster's first node, and fills its lake.
 
+mod files;
 mod from_lake;
 mod policies;
 
@@ -20,6 +21,7 @@ use crate::founder::{Founder, NODE};
 use crate::manifest::{Manifest, RECENT_IDS, Summary};
 use crate::repository::Repository;
 
+pub use files::{RestoredFiles, restore_files};
 pub use from_lake::{RestoredFromLake, restore_from_lake};
 
 const NOT_EMPTY: &str = "the configured lake is not empty: restore into an empty one (lake.dir, lake.warehouse), \
@@ -164,10 +166,8 @@ impl Job<'_> {
             }
             // A lake that is kept may have lost them since.
             for (path, name) in &self.manifest.side_files {
-                let shared = lake.pin().await?;
-                self.repository
-                    .copy(name, &shared, &shared.side_file_path(path))
-                    .await?;
+                let content = self.repository.read(name).await?;
+                lake.pin().await?.write_side_file(path, content).await?;
             }
             (watermark, highest) = (lake.watermark().await?, lake.highest_watermark().await?);
             dead_letters = self.dead_letters(lake, keep_lake).await?;

@@ -57,9 +57,15 @@ impl Tables {
         let location = pointers.location(ident).await?;
         let location = location.ok_or_else(|| no_table(ident))?;
         let read = || async {
-            TableMetadata::read_from(&self.io, &location)
-                .await
-                .map(Arc::new)
+            let read = TableMetadata::read_from(&self.io, &location).await;
+            read.map(Arc::new).map_err(|error| match error.kind() {
+                // Not damage for certain: another engine may use features that are unknown here.
+                ErrorKind::DataInvalid => error.with_context("file", &location).with_context(
+                    "if it is damaged",
+                    "move it away and start once with the setting adopt_lake=true",
+                ),
+                _ => error,
+            })
         };
         let metadata = Arc::clone(self.parsed(ident, &location).get_or_try_init(read).await?);
         self.table(ident, metadata, location)

@@ -1,8 +1,10 @@
 //! The cluster: what it is made of, and what people have it do.
 
+use std::time::{SystemTime, UNIX_EPOCH};
+
 use watershed_schema::proto::{
-    DescribeClusterRequest, DescribeClusterResponse, NodeRequest, SetShardsRequest, SpreadRequest,
-    TransferLeaderRequest,
+    ConfirmTimeRequest, DescribeClusterRequest, DescribeClusterResponse, NodeRequest,
+    SetShardsRequest, SpreadRequest, TransferLeaderRequest,
 };
 
 use crate::Error;
@@ -79,6 +81,18 @@ impl ClusterAdmin {
     pub async fn set_shards(&self, shards: u32) -> Result<(), Error> {
         let request = SetShardsRequest { shards };
         self.service.clone().set_shards(request).await?;
+        Ok(())
+    }
+
+    /// Confirms that the nodes' clocks are right after a jump ahead, so that retention continues.
+    ///
+    /// # Errors
+    /// [`Error::Status`]: the node's clock differs from `now`, from another node's or from the bucket's.
+    pub async fn confirm_time(&self, now: SystemTime) -> Result<(), Error> {
+        let since = now.duration_since(UNIX_EPOCH).unwrap_or_default();
+        let time_us = since.as_micros().try_into().unwrap_or(i64::MAX);
+        let request = ConfirmTimeRequest { time_us };
+        self.service.clone().confirm_time(request).await?;
         Ok(())
     }
 

@@ -44,9 +44,13 @@ impl Head {
         ))
     }
 
+    pub(crate) fn rows_of(headers: &[BatchHeader]) -> u64 {
+        headers.iter().map(|header| u64::from(header.rows)).sum()
+    }
+
     fn joined(headers: Vec<BatchHeader>) -> Self {
         Self {
-            rows: headers.iter().map(|header| u64::from(header.rows)).sum(),
+            rows: Self::rows_of(&headers),
             min_ts: headers
                 .iter()
                 .map(|header| header.min_timestamp_us)

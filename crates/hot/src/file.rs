@@ -5,27 +5,44 @@
 
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 
-use crate::HotError;
+use crate::{Damage, HotError};
 
 /// A database file and its write-ahead log.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Files {
     pub(crate) main: PathBuf,
     wal: PathBuf,
     opened: [Option<(u64, u64)>; 2],
+    /// The first damage that a read or a write has met.
+    pub(crate) damage: Arc<OnceLock<Damage>>,
+    /// See [`crate::Store::on_scrub`].
+    pub(crate) on_scrub: Arc<OnceLock<OnScrub>>,
 }
+
+type OnScrub = Box<dyn Fn() -> std::io::Result<()> + Send + Sync>;
 
 impl Files {
     /// Records the files of an open database.
     pub(crate) fn of(main: &Path) -> Self {
-        let mut wal = main.as_os_str().to_owned();
-        wal.push("-wal");
+        let wal = wal_of(main);
         Self {
-            opened: [inode(main), inode(wal.as_ref())],
+            opened: [inode(main), inode(&wal)],
             main: main.to_owned(),
-            wal: wal.into(),
+            wal,
+            damage: Arc::default(),
+            on_scrub: Arc::default(),
         }
+    }
+
+    /// Names the file in an error that is damage, and remembers it.
+    pub(crate) fn noted(&self, error: HotError) -> HotError {
+        let error = error.in_file(&self.main);
+        if let HotError::Damaged(damage) = &error {
+            self.damage.get_or_init(|| damage.clone());
+        }
+        error
     }
 
     /// Fails unless the paths still lead to the files that were opened.
@@ -49,6 +66,16 @@ impl Files {
     pub(crate) fn available_bytes(&self) -> u64 {
         available_bytes(&self.main)
     }
+}
+
+pub(crate) fn with_suffix(file: &Path, suffix: &str) -> PathBuf {
+    let mut name = file.as_os_str().to_owned();
+    name.push(suffix);
+    name.into()
+}
+
+pub(crate) fn wal_of(main: &Path) -> PathBuf {
+    with_suffix(main, "-wal")
 }
 
 /// Free space on the disk of `path`; unlimited if the file system does not report its size.

@@ -9,10 +9,7 @@ use rusqlite::{Connection, OpenFlags, OptionalExtension as _};
 use watershed_schema::proto::Archived;
 use watershed_schema::{EntryKind, Lsn, Seq};
 
-use crate::{HotError, meta, reader, store};
-
-/// Bytes of entries that [`verify`] holds in memory.
-const STEP_BYTES: usize = 4 << 20;
+use crate::{HotError, check, meta, reader, store};
 
 /// The state of a shard file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +25,10 @@ pub struct Summary {
 /// # Errors
 /// When the file is damaged or is not a shard file.
 pub fn inspect(path: &Path) -> Result<Option<Summary>, HotError> {
+    summary(path).map_err(|error| error.in_file(path))
+}
+
+fn summary(path: &Path) -> Result<Option<Summary>, HotError> {
     let Some(connection) = open(path)? else {
         return Ok(None);
     };
@@ -48,20 +49,25 @@ pub fn inspect(path: &Path) -> Result<Option<Summary>, HotError> {
     }))
 }
 
-/// Checks the checksum of every entry.
+/// Checks all of a log that no node has open. Returns the number of its first entry, if it has one.
 ///
 /// # Errors
 /// When the file is damaged or is not a shard file.
-pub fn verify(path: &Path) -> Result<(), HotError> {
-    let Some(connection) = open(path)? else {
-        return Ok(());
-    };
-    let end = Lsn(reader::last(&connection)?.map_or(0, |(lsn, _)| lsn.0 + 1));
-    let mut next = Lsn(0);
-    while let Some(last) = reader::records(&connection, next, end, STEP_BYTES)?.last() {
-        next = Lsn(last.lsn.0 + 1);
+pub fn verify(path: &Path) -> Result<Option<Lsn>, HotError> {
+    if !path.exists() {
+        return Ok(None);
     }
-    Ok(())
+    let verify = || {
+        check::before_opening(path)?;
+        let connection = open_untouched(path)?;
+        let is_new = store::is_new(&connection)?;
+        check::end(&connection, path, is_new)?;
+        if is_new {
+            return Ok(None);
+        }
+        check::everything(&connection)
+    };
+    verify().map_err(|error| error.in_file(path))
 }
 
 /// Reads a value that is kept beside the log.
@@ -69,7 +75,8 @@ pub fn verify(path: &Path) -> Result<(), HotError> {
 /// # Errors
 /// When the file is damaged or is not a shard file.
 pub fn read_meta(path: &Path, key: &str) -> Result<Option<Bytes>, HotError> {
-    open(path)?.map_or(Ok(None), |connection| meta::get(&connection, key))
+    let read = || open(path)?.map_or(Ok(None), |connection| meta::get(&connection, key));
+    read().map_err(|error| error.in_file(path))
 }
 
 fn open(path: &Path) -> Result<Option<Connection>, HotError> {

@@ -10,6 +10,8 @@ use crate::HotError;
 pub(crate) const FIRST_SEQ: &str = "hot.first_seq";
 /// Name in `meta` of the last entry that was purged. Earlier releases did not keep it.
 pub(crate) const PURGED: &str = "hot.purged";
+/// Name in `meta` of the last entry of which nothing remains.
+pub(crate) const SCRUBBED: &str = "hot.scrubbed";
 
 pub(crate) fn get(connection: &Connection, key: &str) -> Result<Option<Bytes>, HotError> {
     let value = connection

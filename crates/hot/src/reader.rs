@@ -16,7 +16,7 @@ use crate::{Block, HotError, ScanPage, ScanRequest, meta};
 pub(crate) const END: Lsn = Lsn(i64::MAX.cast_unsigned());
 
 /// An append: its entry, first event, exclusive end, and headers.
-type Entry = (Lsn, Seq, Seq, Vec<BatchHeader>);
+pub(crate) type Entry = (Lsn, Seq, Seq, Vec<BatchHeader>);
 
 pub(crate) fn open(path: &Path) -> Result<Connection, HotError> {
     let connection = Connection::open_with_flags(
@@ -63,18 +63,10 @@ pub(crate) fn deferred(
     last: Lsn,
     mut each: impl FnMut(Lsn, Seq, Head) -> Result<(), HotError>,
 ) -> Result<Seq, HotError> {
-    const HEAD: &str =
-        "SELECT lsn, first_seq + rows FROM heads WHERE lsn <= ?1 ORDER BY lsn DESC LIMIT 1";
     const LATER: &str =
         "SELECT lsn, term, kind, crc, payload FROM log WHERE lsn > ?1 AND lsn <= ?2 ORDER BY lsn";
     let last = last.0.cast_signed();
-    let head = connection
-        .prepare_cached(HEAD)?
-        .query_row([last], |row| Ok((row.get(0)?, first_of(row)?)));
-    let (after, mut next) = match head.optional()? {
-        Some(head) => head,
-        None => (-1, first_seq(connection)?),
-    };
+    let (after, mut next) = last_head(connection, last)?;
     let mut statement = connection.prepare_cached(LATER)?;
     let mut rows = statement.query([after, last])?;
     while let Some(row) = rows.next()? {
@@ -84,6 +76,19 @@ pub(crate) fn deferred(
         each(record.lsn, first, head)?;
     }
     Ok(next)
+}
+
+/// The last entry in `heads` up to and including `last`, or -1, and the number of the first event after it.
+fn last_head(connection: &Connection, last: i64) -> Result<(i64, Seq), HotError> {
+    const HEAD: &str =
+        "SELECT lsn, first_seq + rows FROM heads WHERE lsn <= ?1 ORDER BY lsn DESC LIMIT 1";
+    let head = connection
+        .prepare_cached(HEAD)?
+        .query_row([last], |row| Ok((row.get(0)?, first_of(row)?)));
+    match head.optional()? {
+        Some(head) => Ok(head),
+        None => Ok((-1, first_seq(connection)?)),
+    }
 }
 
 pub(crate) fn records(
@@ -120,7 +125,7 @@ fn checked(row: &Row<'_>) -> Result<LogRecord, HotError> {
     let (kind, crc): (u8, u32) = (row.get(2)?, row.get(3)?);
     let payload = Bytes::from(row.get::<_, Vec<u8>>(4)?);
     let known = EntryKind::from_number(kind).filter(|_| checksum(lsn, term, kind, &payload) == crc);
-    let kind = known.ok_or(HotError::Corrupt { lsn })?;
+    let kind = known.ok_or_else(|| HotError::wrong_checksum(lsn))?;
     Ok(LogRecord {
         lsn,
         term,
@@ -150,22 +155,34 @@ pub(crate) fn scan(connection: &Connection, request: &ScanRequest) -> Result<Sca
 }
 
 /// Calls `each` with the appends of a scan's range, and maybe some before it, until it returns `false`.
-fn appends(
+///
+/// No checksum covers a head's position, so each must begin where the one before it ends.
+pub(crate) fn appends(
     connection: &Connection,
     request: &ScanRequest,
     mut each: impl FnMut(Entry) -> Result<bool, HotError>,
 ) -> Result<(), HotError> {
     let mut statement = connection.prepare_cached(HEADS)?;
-    let mut rows = statement.query([start(connection, request.from_seq)?])?;
+    let from = start(connection, request.from_seq)?;
+    let mut next = last_head(connection, from.saturating_sub(1))?.1;
+    let mut visit = |entry: Entry| {
+        let (lsn, first, end, _) = entry;
+        match std::mem::replace(&mut next, end) {
+            expected if expected != first => Err(HotError::damage(format!(
+                "entry {lsn} begins at event {first}, expected {expected}"
+            ))),
+            _ => Ok(first < request.to_seq_exclusive && each(entry)?),
+        }
+    };
+    let mut rows = statement.query([from])?;
     while let Some(row) = rows.next()? {
-        if first_of(row)? >= request.to_seq_exclusive || !each(entry(row)?)? {
+        if !visit(entry(row)?)? {
             return Ok(());
         }
     }
     let mut goes_on = true;
     deferred(connection, END, |lsn, first, head| {
-        let entry = (lsn, first, Seq(first.0 + head.rows), head.headers);
-        goes_on = goes_on && first < request.to_seq_exclusive && each(entry)?;
+        goes_on = goes_on && visit((lsn, first, Seq(first.0 + head.rows), head.headers))?;
         Ok(())
     })
     .map(drop)
@@ -224,9 +241,12 @@ pub(crate) fn heads(
 pub(crate) fn entry(row: &Row<'_>) -> Result<Entry, HotError> {
     let lsn = Lsn(row.get::<_, i64>(0)?.cast_unsigned());
     let first = first_of(row)?;
-    let end = Seq(first.0 + row.get::<_, i64>(2)?.cast_unsigned());
+    let rows = row.get::<_, i64>(2)?.cast_unsigned();
     let headers = Head::decode(row.get_ref(3)?.as_blob().map_err(rusqlite::Error::from)?);
-    Ok((lsn, first, end, headers.ok_or(HotError::Corrupt { lsn })?))
+    let headers = headers.filter(|headers| Head::rows_of(headers) == rows);
+    let headers =
+        headers.ok_or_else(|| HotError::damage(format!("the head of entry {lsn} is wrong")))?;
+    Ok((lsn, first, Seq(first.0.saturating_add(rows)), headers))
 }
 
 /// Adds an entry's matching batches; returns the bytes that were read.
@@ -245,12 +265,11 @@ fn visit(
     let found = payload
         .query_row([lsn.0.cast_signed()], |row| Ok(checked(row)))
         .optional()?;
-    // Within one snapshot this cannot happen; if it does, the entry was trimmed.
     let Some(record) = found.transpose()? else {
-        return Err(HotError::Trimmed { first: end });
+        return Err(HotError::damage(format!("entry {lsn} is missing")));
     };
-    let append =
-        LogAppend::decode(record.payload.clone()).map_err(|_damaged| HotError::Corrupt { lsn })?;
+    let append = LogAppend::decode(record.payload.clone())
+        .map_err(|_damaged| HotError::wrong_checksum(lsn))?;
     let mut next = first;
     for (batch, header) in append.batches.into_iter().zip(&headers) {
         let first_seq = next;

@@ -60,7 +60,8 @@ impl ScanRequest {
         let early_enough = self
             .max_ts_us
             .is_none_or(|max| header.min_timestamp_us <= max);
-        tenant && types && late_enough && early_enough && self.may_hold(header)
+        let has_events = !crate::is_lost(header);
+        has_events && tenant && types && late_enough && early_enough && self.may_hold(header)
     }
 
     fn may_hold(&self, header: &BatchHeader) -> bool {

@@ -22,6 +22,7 @@ use rusqlite::config::DbConfig;
 use watershed_schema::Lsn;
 
 use crate::file::Files;
+use crate::meta::SCRUBBED;
 use crate::truncate::{self, CUT_BYTES};
 use crate::{HotError, meta};
 
@@ -46,8 +47,6 @@ const READER_WAIT: Duration = Duration::from_millis(50);
 const BUSY_WAIT: Duration = Duration::from_secs(5);
 /// The pause after a scrub or a cut that found no space, or readers in its way.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// Name in `meta` of the last entry of which nothing remains.
-const SCRUBBED: &str = "hot.scrubbed";
 
 /// Space management of one file, run by its writer thread.
 pub(crate) struct Space {
@@ -110,6 +109,7 @@ impl Space {
     pub(crate) fn step(&mut self, connection: &Connection, has_purged: bool) {
         if let Err(error) = self.try_step(connection, has_purged) {
             (self.is_shrinking, self.cut_at) = (false, None);
+            let error = self.files.noted(error);
             if error != HotError::DiskFull {
                 tracing::warn!(file = %self.files.main.display(), %error, "cannot shrink the file");
             }
@@ -178,6 +178,7 @@ impl Space {
             self.released = Some(purged);
         }
         if self.cut(connection)? {
+            self.files.on_scrub.get().map_or(Ok(()), |call| call())?;
             meta::put(connection, SCRUBBED, &purged.0.to_le_bytes())?;
             self.scrubs.retain(|lsn| *lsn > purged);
         }

@@ -5,7 +5,8 @@ use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 
 use bytes::Bytes;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
+use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ErrorCode};
 use watershed_schema::proto::BatchHeader;
 use watershed_schema::{LogRecord, Lsn, Seq, Term};
@@ -13,7 +14,7 @@ use watershed_schema::{LogRecord, Lsn, Seq, Term};
 use crate::file::Files;
 use crate::space::Space;
 use crate::writer::{Base, Done, Queue, Write};
-use crate::{HotError, Outline, meta, outline, reader, writer};
+use crate::{Damage, End, HotError, Outline, check, meta, outline, reader, writer};
 
 /// "WSHD": marks the file as ours.
 const APPLICATION_ID: i32 = 0x5753_4844;
@@ -70,17 +71,17 @@ struct Inner {
     queue: Arc<Queue>,
     readers: Mutex<Vec<Connection>>,
     writer: Mutex<Option<JoinHandle<()>>>,
+    /// Each use of the files holds it for reading.
+    is_open: RwLock<bool>,
 }
 
 impl Store {
     /// Opens or creates the file.
     ///
     /// # Errors
-    /// [`HotError::Foreign`] if it is not a shard file, or a SQLite error.
+    /// [`HotError::Damaged`], [`HotError::Foreign`] if it has another format version, or a SQLite error.
     pub fn open(path: &Path, options: Options) -> Result<Self, HotError> {
-        let connection = Connection::open(path)?;
-        prepare(&connection)?;
-        let next_seq = reader::next_seq(&connection)?;
+        let (connection, end) = connect(path).map_err(|error| error.in_file(path))?;
         let queue = Arc::new(Queue::new(options.queue_bytes_max));
         let files = Files::of(path);
         let space = Space::new(&connection, files.clone());
@@ -88,7 +89,7 @@ impl Store {
         let writer = std::thread::Builder::new()
             .name("hot-writer".to_owned())
             .spawn(move || {
-                let write = || writer::run(connection, space, next_seq, &of_thread);
+                let write = || writer::run(connection, space, end, &of_thread);
                 watershed_supervision::essential_thread("log-writer", write);
             })
             .map_err(|error| HotError::Sqlite(error.to_string()))?;
@@ -99,6 +100,7 @@ impl Store {
                 queue,
                 readers: Mutex::default(),
                 writer,
+                is_open: RwLock::new(true),
             }),
         })
     }
@@ -147,6 +149,32 @@ impl Store {
         self.inner.queue.push(Write::Scrub(lsn), Box::new(drop));
     }
 
+    /// Has `remove` called before each scrub ends, to delete other copies of the entries.
+    pub fn on_scrub(&self, remove: impl Fn() -> std::io::Result<()> + Send + Sync + 'static) {
+        self.inner.files.on_scrub.get_or_init(|| Box::new(remove));
+    }
+
+    /// The first damage that a read or a write has met.
+    #[must_use]
+    pub fn damage(&self) -> Option<&Damage> {
+        self.inner.files.damage.get()
+    }
+
+    /// Checks the whole file. Returns the number of its first entry, if it has one.
+    ///
+    /// # Errors
+    /// [`HotError::Damaged`].
+    pub fn verify(&self) -> Result<Option<Lsn>, HotError> {
+        self.read(check::everything)
+    }
+
+    /// Closes the files for all clones, so that they can be moved. Waits for queued writes and running reads.
+    pub fn close(&self) {
+        *self.inner.is_open.write() = false;
+        self.inner.join_writer();
+        self.readers().clear();
+    }
+
     /// Free space on its disk.
     #[must_use]
     pub fn available_bytes(&self) -> u64 {
@@ -180,7 +208,7 @@ impl Store {
     /// Entries `[from, to)`, up to `bytes_max` of payload, at least one.
     ///
     /// # Errors
-    /// [`HotError::Corrupt`] for a wrong checksum.
+    /// [`HotError::Damaged`] for a wrong checksum.
     pub fn records(
         &self,
         from: Lsn,
@@ -193,7 +221,7 @@ impl Store {
     /// Some consecutive appends from the entry `from` on, whose events are all before `end`.
     ///
     /// # Errors
-    /// [`HotError::Corrupt`] for a wrong checksum.
+    /// [`HotError::Damaged`] for a wrong checksum.
     pub fn outlines(&self, from: Lsn, end: Seq) -> Result<Vec<Outline>, HotError> {
         self.read(|connection| outline::outlines(connection, from, end))
     }
@@ -217,7 +245,7 @@ impl Store {
     /// Batches of the log that may match.
     ///
     /// # Errors
-    /// [`HotError::Trimmed`] when `from_seq` is no longer here, [`HotError::Corrupt`] for a wrong checksum.
+    /// [`HotError::Trimmed`] when `from_seq` is no longer here, [`HotError::Damaged`] for a wrong checksum.
     pub fn scan(&self, request: &crate::ScanRequest) -> Result<crate::ScanPage, HotError> {
         self.read(|connection| reader::scan(connection, request))
     }
@@ -225,7 +253,7 @@ impl Store {
     /// Headers of batches that may match, with the number of their first event; no payload is read.
     ///
     /// # Errors
-    /// [`HotError::Trimmed`] when `from_seq` is no longer here, [`HotError::Corrupt`] for a wrong checksum.
+    /// [`HotError::Trimmed`] when `from_seq` is no longer here, [`HotError::Damaged`] for a wrong checksum.
     pub fn heads(&self, request: &crate::ScanRequest) -> Result<Vec<(Seq, BatchHeader)>, HotError> {
         self.read(|connection| reader::heads(connection, request))
     }
@@ -259,22 +287,32 @@ impl Store {
     /// # Errors
     /// [`HotError::Gone`].
     pub fn check_files(&self) -> Result<(), HotError> {
-        self.inner.files.check()
+        let is_open = self.inner.is_open.read_recursive();
+        if *is_open {
+            self.inner.files.check()
+        } else {
+            Ok(())
+        }
     }
 
     fn read<T>(
         &self,
         with: impl FnOnce(&Connection) -> Result<T, HotError>,
     ) -> Result<T, HotError> {
+        let (is_open, files) = (self.inner.is_open.read_recursive(), &self.inner.files);
+        if !*is_open {
+            return Err(HotError::Closed);
+        }
         let pooled = self.readers().pop();
-        let connection = pooled.map_or_else(|| reader::open(&self.inner.files.main), Ok)?;
+        let connection = pooled.map_or_else(|| reader::open(&files.main), Ok);
+        let connection = connection.map_err(|error| files.noted(error))?;
         // One snapshot for all statements: a purge between two of them would hide events.
         let result = connection
             .unchecked_transaction()
             .map_err(HotError::from)
             .and_then(|snapshot| with(&snapshot));
         self.readers().push(connection);
-        result
+        result.map_err(|error| files.noted(error))
     }
 
     fn readers(&self) -> parking_lot::MutexGuard<'_, Vec<Connection>> {
@@ -284,6 +322,12 @@ impl Store {
 
 impl Drop for Inner {
     fn drop(&mut self) {
+        self.join_writer();
+    }
+}
+
+impl Inner {
+    fn join_writer(&self) {
         self.queue.close();
         let writer = self.writer.lock().take();
         if writer.is_some_and(|writer| {
@@ -302,7 +346,8 @@ pub(crate) fn is_new(connection: &Connection) -> Result<bool, HotError> {
         Some(ErrorCode::SystemIoFailure | ErrorCode::DiskFull) => {
             HotError::Sqlite(format!("{error}; check the disk and its free space first"))
         }
-        _ => HotError::Foreign(error.to_string()),
+        Some(ErrorCode::Unknown) => HotError::damage(error.to_string()),
+        _ => error.into(),
     };
     let (id, version) = (
         number("application_id").map_err(foreign)?,
@@ -312,17 +357,37 @@ pub(crate) fn is_new(connection: &Connection) -> Result<bool, HotError> {
         .query_row("SELECT count(*) FROM sqlite_schema", [], |row| row.get(0))
         .map_err(foreign)?;
     let new = (id, version, tables) == (0, 0, 0);
-    if !new && (id, version) != (APPLICATION_ID, VERSION) {
+    if !new && id != APPLICATION_ID {
+        return Err(HotError::damage(format!(
+            "its application id is {id:#x}, expected {APPLICATION_ID:#x}"
+        )));
+    }
+    if !new && version != VERSION {
         return Err(HotError::Foreign(format!(
-            "application id {id:#x}, version {version}"
+            "its version is {version}, expected {VERSION}"
         )));
     }
     Ok(new)
 }
 
+/// Opens a file that is not damaged at its end, and leaves one that is as it was.
+fn connect(path: &Path) -> Result<(Connection, End), HotError> {
+    if !path.exists() {
+        crate::forget_end(path)?;
+    } else if let Some(wal) = check::before_opening(path)? {
+        // A killed process may have left a commit that is not synced. No later one may precede it on the disk.
+        wal.file.sync_all()?;
+    }
+    let connection = Connection::open(path)?;
+    connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
+    let is_new = is_new(&connection)?;
+    let end = check::end(&connection, path, is_new)?;
+    prepare(&connection, is_new)?;
+    Ok((connection, end))
+}
+
 /// Writes nothing to an existing file, so that it opens on a full disk.
-fn prepare(connection: &Connection) -> Result<(), HotError> {
-    let is_new = is_new(connection)?;
+fn prepare(connection: &Connection, is_new: bool) -> Result<(), HotError> {
     if is_new {
         connection.pragma_update(None, "page_size", PAGE_BYTES)?;
         connection.pragma_update(None, "auto_vacuum", "INCREMENTAL")?;

@@ -17,12 +17,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::{Condvar, Mutex, MutexGuard};
+use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OptionalExtension as _, params};
 use watershed_schema::{EntryKind, LogRecord, Lsn, Seq};
 
+use crate::end::Note;
 use crate::entry::{Head, checksum};
 use crate::space::Space;
-use crate::{HotError, meta, reader};
+use crate::{End, HotError, meta, reader};
 
 /// The most appends whose heads are deferred, and their bytes.
 const DEFERRED_MAX: usize = 16;
@@ -34,7 +36,7 @@ const PURGE_STEP_BYTES: i64 = 8 << 20;
 /// The end of the log.
 #[derive(Clone, Copy)]
 struct Tail {
-    next_seq: Seq,
+    end: End,
     may_defer: bool,
     /// At least the number of appends without a head.
     deferred: usize,
@@ -52,9 +54,13 @@ impl Tail {
             (self.deferred, self.deferred_bytes) = (self.deferred + 1, bytes);
         } else {
             self.write_heads(connection)?;
-            insert_head(connection, record.lsn, self.next_seq, &head)?;
+            insert_head(connection, record.lsn, self.end.next_seq, &head)?;
         }
-        self.next_seq.0 += head.rows;
+        self.end = End {
+            next_lsn: Lsn(record.lsn.0 + 1),
+            next_seq: Seq(self.end.next_seq.0 + head.rows),
+            term: self.end.term.max(record.term),
+        };
         insert(connection, record)
     }
 
@@ -189,9 +195,10 @@ impl Queue {
 }
 
 /// Runs until the queue is closed and empty.
-pub(crate) fn run(mut connection: Connection, mut space: Space, next_seq: Seq, queue: &Arc<Queue>) {
+pub(crate) fn run(mut connection: Connection, mut space: Space, end: End, queue: &Arc<Queue>) {
+    let (files, mut note) = (space.files.clone(), Note::new(&space.files.main));
     let mut tail = Tail {
-        next_seq,
+        end,
         may_defer: false,
         deferred: DEFERRED_MAX,
         deferred_bytes: 0,
@@ -215,16 +222,23 @@ pub(crate) fn run(mut connection: Connection, mut space: Space, next_seq: Seq, q
             }
         }
         let mut write = |connection: &mut Connection, writes: &[Write]| {
-            let reached = commit(connection, writes, tail)?;
-            space.files.check()?;
+            if writes
+                .iter()
+                .any(|one| matches!(one, Write::TruncateFrom(_) | Write::Install(..)))
+            {
+                note.erase()?;
+            }
+            let reached = commit(connection, writes, tail).map_err(|error| files.noted(error))?;
+            files.check()?;
             tail = reached;
+            note.write(tail.end);
             Ok(())
         };
         let result = queue.unless_poisoned(|| write(&mut connection, &writes));
         dones.into_iter().for_each(|done| done(result.clone()));
         if let Some((last, done)) = purges.pop_front() {
             let reached = queue.unless_poisoned(|| {
-                let step = purge_step(&connection, last)?;
+                let step = purge_step(&connection, last).map_err(|error| files.noted(error))?;
                 write(&mut connection, &[Write::PurgeUpto(step)]).map(|()| step)
             });
             match reached {
@@ -247,6 +261,10 @@ pub(crate) fn run(mut connection: Connection, mut space: Space, next_seq: Seq, q
     purges
         .into_iter()
         .for_each(|(_, done)| done(Err(HotError::Closed)));
+    if files.damage.get().is_some() {
+        // Earlier versions of a damaged page may be in either file.
+        drop(connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true));
+    }
 }
 
 /// The last entry of the next step of a purge up to `last`.
@@ -280,11 +298,15 @@ fn commit(connection: &mut Connection, writes: &[Write], mut tail: Tail) -> Resu
                 }
             }
             Write::TruncateFrom(lsn) => {
-                tail.next_seq = truncate(&transaction, *lsn, tail.next_seq)?;
+                tail.end.next_seq = truncate(&transaction, *lsn, tail.end.next_seq)?;
+                tail.end.next_lsn = tail.end.next_lsn.min(*lsn);
             }
-            Write::PurgeUpto(lsn) => purge(&transaction, *lsn, tail.next_seq)?,
+            Write::PurgeUpto(lsn) => purge(&transaction, *lsn, tail.end.next_seq)?,
             Write::PutMeta(key, value) => meta::put(&transaction, key, value)?,
-            Write::Install(base, values) => tail.next_seq = install(&transaction, *base, values)?,
+            Write::Install(base, values) => {
+                tail.end.next_seq = install(&transaction, *base, values)?;
+                tail.end.next_lsn = tail.end.next_lsn.max(Lsn(base.lsn.0 + 1));
+            }
             Write::Scrub(_) => {}
         }
     }

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+#[path = "store/damage.rs"]
+mod damage;
 #[path = "store/deferred.rs"]
 mod deferred;
 #[path = "store/files.rs"]

@@ -4,7 +4,6 @@
 //! tables and appends them with their recorded statistics, so it works with every kind of catalog
 //! and storage. Older snapshots are not backed up.
 
-mod checked_file;
 mod control_file;
 mod import;
 mod inventory;
@@ -15,7 +14,7 @@ use watershed_schema::TenantId;
 use watershed_schema::proto::DeadLetter;
 use watershed_supervision::boxed;
 
-pub use checked_file::CheckedFile;
+pub use crate::integrity::checked_file::CheckedFile;
 pub use import::Import;
 
 use crate::format::side_files::dead_letter_path;
@@ -198,6 +197,27 @@ fn inside_data(path: &str) -> &str {
 }
 
 impl Pinned {
+    /// The data files of the current snapshot, without those of manifests that cannot be read.
+    ///
+    /// # Errors
+    /// When the storage fails, or the manifest list cannot be read.
+    #[boxed]
+    pub async fn exported_files(&self) -> Result<Vec<ExportedFile>, LakeError> {
+        let export = Export {
+            tenant: None,
+            pinned: self.clone(),
+            manifests: self.manifests().await?.to_vec(),
+        };
+        let mut files = Vec::new();
+        for manifest in &export.manifests {
+            match export.files(manifest).await {
+                Err(error) if error.bad_file().is_some() => {}
+                listed => files.extend(listed?),
+            }
+        }
+        Ok(files)
+    }
+
     /// The location of a dead letter of the shared table.
     #[must_use]
     pub fn dead_letter_path(&self, dead_letter: &DeadLetter) -> String {

@@ -29,6 +29,7 @@ use crate::cache::kept::{EvictionPolicy, Kept};
 use crate::cache::lookups::{FoundRows, RowLookup};
 use crate::cache::states::{STATE_CACHE_BYTES_DEFAULT, States};
 use crate::format::bloom::{BLOCK_BYTES, OfColumn, OfFile};
+use crate::format::checksums::Checksums;
 use crate::manifest_entry::{Entries, Entry};
 
 /// The default size. Its share of footers holds those of about 100 million events.
@@ -49,6 +50,8 @@ pub(crate) const LOADED_KIB_MAX: u32 = 64 << 10;
 pub(crate) struct Cache {
     pub(crate) metadata: Kept<String, Bytes>,
     pub(crate) footers: Kept<String, Arc<ParquetMetaData>>,
+    /// `None` for a data file without any. They must stay at least as long as its footer.
+    pub(crate) checksums: Kept<String, Option<Arc<Checksums>>>,
     pub(crate) filters: Kept<(String, &'static str), Arc<OfColumn>>,
     pub(crate) manifest_lists: Kept<String, Arc<[ManifestFile]>>,
     pub(crate) manifests: Kept<String, Arc<Entries>>,
@@ -75,8 +78,15 @@ impl Cache {
             metadata: kept::new(4 * part, frequent(), |path: &String, bytes: &Bytes| {
                 weight(path, bytes.len())
             }),
+            checksums: kept::new(
+                part / 2,
+                recent(),
+                |path: &String, of: &Option<Arc<Checksums>>| {
+                    weight(path, of.as_deref().map_or(0, Checksums::memory_bytes))
+                },
+            ),
             footers: kept::new(
-                13 * part,
+                13 * part - part / 2,
                 frequent(),
                 |path: &String, footer: &Arc<ParquetMetaData>| weight(path, footer.memory_size()),
             ),
@@ -132,12 +142,20 @@ impl Cache {
         self.each_folder(move |folder| folder.remove(name)).await;
     }
 
+    /// Removes the contents of a data file, and all that was read from its end.
+    pub(crate) async fn forget_damaged(&self, path: &str) {
+        self.footers.invalidate(&path.to_owned()).await;
+        self.checksums.invalidate(&path.to_owned()).await;
+        self.blocks.retain(|name| name != folder::name(path)).await;
+        self.forget(path).await;
+    }
+
     /// Removes the contents, the states and the filters on disk of all other data files.
     pub(crate) async fn retain(&self, paths: &[String]) {
         let kept: BTreeSet<u64> = paths.iter().map(|path| folder::name(path)).collect();
         let (states, names) = (self.states.clone(), kept.clone());
         drop(spawn_blocking(move || states.retain(&names)).await);
-        self.blocks.retain(&kept).await;
+        self.blocks.retain(|name| kept.contains(&name)).await;
         self.each_folder(move |folder| folder.retain(|name| kept.contains(&name)))
             .await;
     }

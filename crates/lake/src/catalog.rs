@@ -1,7 +1,9 @@
 //! Catalog commits that iceberg-rust's transactions cannot express.
 
+pub(crate) mod commits;
 pub(crate) mod pinned;
 pub(crate) mod refs;
+pub(crate) mod timeline;
 
 use std::fmt::{self, Debug};
 use std::sync::Arc;

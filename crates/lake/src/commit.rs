@@ -12,7 +12,6 @@ pub(crate) mod replay;
 pub(crate) mod staged;
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
 
 use backon::Retryable;
 use iceberg::table::Table;
@@ -21,8 +20,6 @@ use uuid::Uuid;
 use watershed_schema::{Epoch, Seq, ShardId};
 use watershed_supervision::boxed;
 
-use crate::catalog::pinned::PinnedCatalog;
-use crate::catalog::refs::main_retention;
 use crate::maintenance::compact::{Joined, joined};
 use crate::maintenance::expire::gone;
 use crate::table::{COMMIT_ID, EPOCH, EventTable, WATERMARK, fence, fit, watermark_of};
@@ -170,12 +167,7 @@ impl EventTable {
             .into_iter()
             .fold(properties, |action, (key, value)| action.set(key, value));
         let transaction = properties.apply(transaction)?;
-        let guard = main_retention(table.metadata())?.and(self.updates.clone());
-        let catalog = PinnedCatalog {
-            inner: Arc::clone(&self.catalog),
-            table,
-            guard,
-        };
+        let catalog = self.appending(table)?;
         let done = transaction.commit(&catalog).await?;
         // Only the table that was loaded has the vended credentials.
         gone::delete(catalog.table.file_io(), replaced).await;

@@ -1,6 +1,9 @@
 //! Errors of the lake.
 
+use std::error::Error;
+
 use iceberg::ErrorKind;
+use parquet::errors::ParquetError;
 use watershed_schema::{Epoch, Seq, ShardId, TenantId};
 
 /// Why the lake did not do it.
@@ -8,13 +11,16 @@ use watershed_schema::{Epoch, Seq, ShardId, TenantId};
 pub enum LakeError {
     /// The table format, the catalog or the storage failed; for a commit the outcome is unknown.
     #[error("iceberg: {0}")]
-    Iceberg(#[from] iceberg::Error),
+    Iceberg(#[source] iceberg::Error),
+    /// A file does not have the bytes that were written.
+    #[error(transparent)]
+    Damaged(#[from] Damage),
     /// The catalog or the storage does not serve reads now.
     #[error("the lake is unavailable: {0}")]
     Unavailable(String),
     /// A data file cannot be read or is no Parquet.
     #[error("parquet: {0}")]
-    Parquet(#[from] parquet::errors::ParquetError),
+    Parquet(#[source] ParquetError),
     /// Columns do not fit the table.
     #[error("arrow: {0}")]
     Arrow(#[from] arrow::error::ArrowError),
@@ -111,11 +117,85 @@ pub enum LakeError {
     Property(&'static str),
 }
 
+/// The remedy for a file of a table that is lost or damaged.
+pub const REPAIR: &str = "put a good copy back (`watershed restore BACKUP --files` does that for data files), \
+    or start once with the setting adopt_lake=true to repair the table; `watershed doctor` says what that gives up";
+
+/// A file of the lake that does not have the bytes that were written.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{file} is damaged in the lake ({reason}): {remedy}")]
+pub struct Damage {
+    /// Its location.
+    pub file: String,
+    /// The observation.
+    pub reason: String,
+    /// The operator's next step.
+    pub remedy: &'static str,
+}
+
+impl Damage {
+    /// Of a data file or a metadata file.
+    pub(crate) fn of_table(file: &str, reason: impl ToString) -> Self {
+        Self {
+            file: file.to_owned(),
+            reason: reason.to_string(),
+            remedy: REPAIR,
+        }
+    }
+}
+
+/// A file of a table that the store does not have whole. Its snapshot may just have expired, so a read is repeated.
+#[derive(Debug, thiserror::Error)]
+#[error("{0} is missing or truncated: {REPAIR}")]
+pub(crate) struct MissingFile(pub(crate) String);
+
+fn cause<'a, T: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a T> {
+    std::iter::successors(Some(error), |error| (*error).source()).find_map(|it| it.downcast_ref())
+}
+
+impl From<iceberg::Error> for LakeError {
+    fn from(error: iceberg::Error) -> Self {
+        match cause::<Damage>(&error) {
+            Some(damage) => Self::Damaged(damage.clone()),
+            None => Self::Iceberg(error),
+        }
+    }
+}
+
+impl From<ParquetError> for LakeError {
+    fn from(error: ParquetError) -> Self {
+        match cause(&error) {
+            Some(Self::Damaged(damage)) => Self::Damaged(damage.clone()),
+            _ => Self::Parquet(error),
+        }
+    }
+}
+
 impl LakeError {
+    /// The error of reading a manifest or a manifest list. One without a checksum shows its damage only when it is decoded.
+    pub(crate) fn in_file(file: &str, error: iceberg::Error) -> Self {
+        match error.kind() {
+            ErrorKind::DataInvalid => Damage::of_table(file, error).into(),
+            _ => error.into(),
+        }
+    }
+
+    /// The file that is damaged or missing, if that is the cause.
+    #[must_use]
+    pub fn bad_file(&self) -> Option<Damage> {
+        match self {
+            Self::Damaged(damage) => Some(damage.clone()),
+            _ => cause(self).map(|MissingFile(file)| Damage::of_table(file, "it is missing")),
+        }
+    }
+
     /// Whether the same request may succeed later; a commit looks for its id first.
     #[must_use]
     pub fn is_retryable(&self) -> bool {
-        matches!(self, Self::Iceberg(_) | Self::Unavailable(_))
+        matches!(
+            self,
+            Self::Iceberg(_) | Self::Unavailable(_) | Self::Damaged(_)
+        )
     }
 
     /// Whether the catalog or the storage has failed, as opposed to the table being absent or unfit.
@@ -129,6 +209,7 @@ impl LakeError {
     pub fn to_unavailable(&self) -> Self {
         match self {
             Self::Unavailable(reason) => Self::Unavailable(reason.clone()),
+            Self::Damaged(damage) => Self::Damaged(damage.clone()),
             other => Self::Unavailable(other.to_string()),
         }
     }
@@ -156,6 +237,7 @@ impl LakeError {
             Self::Parquet(_)
             | Self::Arrow(_)
             | Self::Unavailable(_)
+            | Self::Damaged(_)
             | Self::Watermark(_)
             | Self::Fenced { .. }
             | Self::NotContiguous { .. } => false,

@@ -1,19 +1,26 @@
 //! Checks that the lake is in place, complete and ours, and the repairs for when it is not.
 
+pub(crate) mod checked_file;
 mod find_event;
 mod owner;
 mod problems;
 mod read_back;
 mod relocate;
+mod repair;
 mod restage;
+mod scrub;
 
+pub use crate::error::REPAIR;
 pub use crate::format::s3_tables::{S3_TABLES_WARNING, is_in_s3_tables};
+pub use crate::format::seal::{check_json, sealed_json};
 pub use crate::format::side_files::OWNER_FILE;
 pub use crate::table::archived_below;
 pub use crate::table::hints::probe_commit;
 pub use owner::{Claimant, OtherOwner, Owner};
 pub use read_back::{Extent, ReadBack, describe_missing};
 pub use relocate::{RelocateError, is_relocating, local_path, relocate};
+pub use repair::{HotRows, Plan};
+pub use scrub::describe_damaged;
 
 use std::sync::Arc;
 
@@ -56,6 +63,14 @@ pub async fn peek_file(location: &str, files: &Files) -> Result<Pinned, LakeErro
     let table =
         iceberg::table::StaticTable::from_metadata_file(location, ident, files.io()).await?;
     Pinned::current(table.into_table(), files)
+}
+
+/// The number at the start of the name of a table's metadata file.
+#[must_use]
+pub fn metadata_version(location: &str) -> Option<u64> {
+    let name = location.rsplit('/').next()?;
+    let name = name.strip_suffix(".metadata.json")?;
+    name.split('-').next()?.parse().ok()
 }
 
 impl Lake {

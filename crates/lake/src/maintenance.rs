@@ -157,11 +157,16 @@ impl Lake {
         epoch: Epoch,
     ) -> Result<Option<Expired>, LakeError> {
         let (workers, limits) = (Workers::default(), CompactionLimits::default());
-        self.expire_in(&Round::exclusive(&workers, &limits, epoch), retention)
-            .await
+        let now_ms = chrono::Utc::now().timestamp_millis();
+        self.expire_in(
+            &Round::exclusive(&workers, &limits, epoch),
+            retention,
+            now_ms,
+        )
+        .await
     }
 
-    /// Expires snapshots that are no longer needed; `None` if there are none. Other branches and
+    /// Expires snapshots that are no longer needed at `now_ms`; `None` if there are none. Other branches and
     /// tags keep their snapshots.
     ///
     /// # Errors
@@ -173,10 +178,11 @@ impl Lake {
         &self,
         round: &Round<'_>,
         retention: &SnapshotRetention,
+        now_ms: i64,
     ) -> Result<Option<Expired>, LakeError> {
         let (mut all, mut failed) = (None::<Expired>, None);
         for table in self.tables().await? {
-            match Box::pin(table.expire(round, retention)).await {
+            match Box::pin(table.expire(round, retention, now_ms)).await {
                 Ok(None) => {}
                 Ok(Some(done)) => {
                     let sum = all.get_or_insert_default();

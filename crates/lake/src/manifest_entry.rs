@@ -1,6 +1,5 @@
 //! A file as its manifest describes it, in the compact form that is cached.
 
-mod avro;
 mod decode;
 
 use std::ops::Range;

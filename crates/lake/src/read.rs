@@ -1,6 +1,6 @@
 //! A pinned snapshot: its watermark and its files.
 
-mod by_seq;
+pub(crate) mod by_seq;
 pub(crate) mod columns;
 pub(crate) mod contents;
 pub(crate) mod file_reader;
@@ -11,6 +11,7 @@ pub(crate) mod recent;
 mod scan_footer;
 mod side_file;
 pub(crate) mod slices;
+mod stored_file;
 pub(crate) mod time_travel;
 pub(crate) mod version;
 pub(crate) mod view;
@@ -123,6 +124,11 @@ impl Pinned {
             .snapshot_id
             .and_then(|id| self.table.metadata().snapshot_by_id(id));
         snapshot.map_or(0, |snapshot| snapshot.sequence_number())
+    }
+
+    /// The table's location, without a slash at its end.
+    pub(crate) fn location(&self) -> &str {
+        self.table.metadata().location().trim_end_matches('/')
     }
 
     /// Resolves a file's location for direct reading.

@@ -10,9 +10,11 @@
 //! catalog reads, and only the commit loop retries commits.
 
 pub(crate) mod backoff;
+pub(crate) mod clock;
 mod cloud;
 mod connector;
 mod credentials_file;
+mod damaged;
 pub mod health;
 mod loaded;
 mod multipart;
@@ -43,6 +45,7 @@ use serde::{Deserialize, Serialize};
 
 pub use crate::cache::folder::DiskCache;
 pub use crate::format::encoding::SLICE_ROWS;
+pub use clock::bucket_time;
 pub use cloud::{BUCKET_SCHEMES, is_in_bucket};
 pub use places::{Guard, ObjectLocation};
 pub use s3::{Keys, S3};
@@ -51,8 +54,11 @@ use crate::Partitioning;
 use crate::cache::filter_cache::FilterCache;
 use crate::cache::folder::Folder;
 use crate::cache::{self, Cache};
+use crate::error::MissingFile;
 use crate::format::encoding::{Encodings, Layout};
+use crate::format::seal::Metadata;
 use crate::storage::turns::Turns;
+use damaged::DamagedFiles;
 use places::Stores;
 use requests::Requests;
 use vended::TableStores;
@@ -69,6 +75,7 @@ pub fn local() -> FileIO {
 pub struct Files {
     places: Stores,
     cache: Cache,
+    damaged: DamagedFiles,
     requests: Arc<Requests>,
     turns: Turns,
     layout: Layout,
@@ -121,6 +128,17 @@ impl Files {
     pub fn with_state_folder(mut self, disk: DiskCache, build: u64) -> Self {
         self.cache.states.open_folder(disk, build);
         self
+    }
+
+    /// Starts with the list of damaged files at this path, and keeps it there if `is_saved`.
+    #[must_use]
+    pub fn with_damage_list(self, path: std::path::PathBuf, is_saved: bool) -> Self {
+        let damaged = DamagedFiles::open(path, is_saved);
+        Self { damaged, ..self }
+    }
+
+    pub(crate) fn damaged(&self) -> &DamagedFiles {
+        &self.damaged
     }
 
     /// The same files, those of all buckets by way of another store.
@@ -211,6 +229,7 @@ impl Files {
         Arc::new(Factory {
             places: self.places.clone(),
             cache: self.cache.clone(),
+            damaged: self.damaged.clone(),
         })
     }
 
@@ -231,6 +250,8 @@ struct Factory {
     places: Stores,
     #[serde(skip)]
     cache: Cache,
+    #[serde(skip)]
+    damaged: DamagedFiles,
 }
 
 #[typetag::serde(name = "watershed_files")]
@@ -239,6 +260,7 @@ impl StorageFactory for Factory {
         Ok(Arc::new(ObjectStorage {
             places: TableStores::new(&self.places, config.props())?,
             cache: self.cache.clone(),
+            damaged: self.damaged.clone(),
         }))
     }
 }
@@ -250,6 +272,8 @@ struct ObjectStorage {
     places: TableStores,
     #[serde(skip)]
     cache: Cache,
+    #[serde(skip)]
+    damaged: DamagedFiles,
 }
 
 /// Metadata of tables: small, read by every query, never written twice under one name.
@@ -294,7 +318,15 @@ impl Storage for ObjectStorage {
             Some(_) => health::BUCKET.watch(read).await,
             None => read.await,
         };
-        let bytes = bytes.map_err(|error| failed(path, error))?;
+        let bytes = match (bytes, Metadata::of(path)) {
+            (Err(object_store::Error::NotFound { .. }), Some(_)) => {
+                return Err(failed(path, MissingFile(path.to_owned())));
+            }
+            (Ok(bytes), Some(format)) if let Err(reason) = format.check(&bytes) => {
+                return Err(failed(path, self.damaged.note(path, reason)));
+            }
+            (bytes, _) => bytes.map_err(|error| failed(path, error))?,
+        };
         if is_kept(path) {
             self.cache
                 .metadata
@@ -328,6 +360,7 @@ impl Storage for ObjectStorage {
     async fn delete(&self, path: &str) -> Result<()> {
         places::check(self.places.fallback.guard.clone()).await?;
         self.cache.forget(path).await;
+        self.damaged.forget(path);
         let at = self.places.find(path)?;
         match at.store.delete(&at.key).await {
             Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),

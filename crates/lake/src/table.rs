@@ -14,17 +14,18 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use backon::Retryable;
-use iceberg::spec::TableMetadata;
 use iceberg::table::Table;
 use iceberg::transaction::{ApplyTransactionAction, Transaction};
 use iceberg::{Catalog, ErrorKind, TableCreation, TableIdent};
 use watershed_schema::{Epoch, Seq, ShardId, TenantId};
 use watershed_supervision::boxed;
 
+use crate::catalog::commits::Commits;
 use crate::catalog::pinned::PinnedCatalog;
+use crate::catalog::refs::main_retention;
 use crate::partitioning::Partitioning;
 use crate::storage::Files;
-use crate::{LakeError, Updates, schema, storage::backoff};
+use crate::{LakeError, schema, storage::backoff};
 
 /// For each shard the first sequence number that is not in the lake.
 pub type Watermark = BTreeMap<ShardId, Seq>;
@@ -45,7 +46,7 @@ pub struct EventTable {
     /// Its tenant; `None` for the shared table.
     pub(crate) tenant: Option<TenantId>,
     pub(crate) files: Files,
-    pub(crate) updates: Option<Arc<dyn Updates>>,
+    pub(crate) updates: Option<Commits>,
 }
 
 impl EventTable {
@@ -161,6 +162,17 @@ impl EventTable {
             .await
     }
 
+    /// The catalog for a transaction that appends to the table as it was loaded.
+    pub(crate) fn appending(&self, table: Table) -> Result<PinnedCatalog, LakeError> {
+        let has_settings = main_retention(table.metadata())?.is_some();
+        let is_needed = |commits: &Commits| has_settings || commits.must_date(table.metadata());
+        Ok(PinnedCatalog {
+            inner: Arc::clone(&self.catalog),
+            guard: self.updates.clone().filter(is_needed),
+            table,
+        })
+    }
+
     /// Commits a transaction that adds no snapshot, unless the table has changed since it was loaded.
     async fn commit_metadata(
         &self,
@@ -176,17 +188,6 @@ impl EventTable {
             .await?;
         Ok(())
     }
-}
-
-/// The table with other metadata, to show to a transaction.
-pub(crate) fn with_metadata(table: &Table, metadata: TableMetadata) -> Result<Table, LakeError> {
-    let shown = Table::builder()
-        .metadata(metadata)
-        .file_io(table.file_io().clone())
-        .identifier(table.identifier().clone())
-        .runtime(iceberg::Runtime::try_current()?)
-        .metadata_location(table.metadata_location_result()?);
-    Ok(shown.build()?)
 }
 
 /// Another node may create it at the same time: that is as good.

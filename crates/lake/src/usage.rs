@@ -206,10 +206,13 @@ impl Pinned {
     /// When the storage fails.
     #[boxed]
     pub async fn read_ledger(&self, day: Day) -> Result<Ledger, LakeError> {
-        let Some((json, _)) = self.read_side_file(&ledger_name(day)).await? else {
-            return Ok(Ledger::default());
+        let ledger = match self.read_side_file(&ledger_name(day)).await {
+            Ok(None) => return Ok(Ledger::default()),
+            Ok(Some(json)) => serde_json::from_slice(&json).map_err(LakeError::from),
+            Err(damaged @ LakeError::Damaged(_)) => Err(damaged),
+            Err(error) => return Err(error),
         };
-        Ok(serde_json::from_slice(&json).unwrap_or_else(|error| {
+        Ok(ledger.unwrap_or_else(|error| {
             tracing::warn!(%day, %error, "the usage of a day is damaged: its received events are not shown");
             Ledger::default()
         }))

@@ -172,7 +172,7 @@ impl Lake {
 }
 
 impl EventTable {
-    async fn write(
+    pub(crate) async fn write(
         &self,
         loaded: Option<Table>,
         runs: &[Rows],

@@ -76,7 +76,8 @@ async fn connect(
     let (me, folder) = (NodeId(identity.node), config.data_dir.display());
     // A log that cannot be read is reported when the control group opens it.
     let stored = StoredControl::read(&config.data_dir.join("shards")).unwrap_or_default();
-    if config.join.is_empty() && stored.end.voters.iter().all(|voter| *voter == me) {
+    let is_alone = stored.end.voters.iter().all(|voter| *voter == me);
+    if config.join.is_empty() && is_alone && !stored.end.replaces_damaged {
         presence.enter("opening the shards");
         return Ok(Arc::new(watershed_actors::Alone));
     }

@@ -77,7 +77,7 @@ pub struct Config {
     pub disk_reserve: SizeSetting,
     /// Permission bits that data files and backups do not get, in octal. `027` lets the group read the lake.
     pub umask: String,
-    /// For one start after a loss: take the lake over as it is, rebuild a lost catalog file, and give up
+    /// For one start after a loss: take the lake over as it is, repair its tables and its catalog file, and give up
     /// events whose files are missing. Never set it while another owner uses the lake.
     pub adopt_lake: bool,
     /// Listen address for gRPC: OTLP and `watershed.v1`.

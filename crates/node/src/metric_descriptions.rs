@@ -52,6 +52,10 @@ describe! {
     watershed_budget_used_bytes: gauge;
     /// End of validity, Unix time; 0 if the file cannot be read.
     watershed_certificate_expiry_timestamp_seconds: gauge by certificate;
+    /// 1 while this node doubts its clock, so that retention, snapshot expiry and orphan removal wait.
+    watershed_clock_in_doubt: gauge;
+    /// Largest difference from the clock of another node or the bucket; positive if this node is ahead.
+    watershed_clock_offset_seconds: gauge;
     /// Nodes that are active, draining or removed.
     watershed_cluster_nodes: gauge by state;
     /// Members that this node is not connected to.
@@ -112,6 +116,10 @@ describe! {
     watershed_forwards_total: counter;
     /// Size of the hot tier.
     watershed_hot_bytes: gauge by shard;
+    /// Times that this node has found a file of a shard or of the control log damaged.
+    watershed_hot_damage_total: counter;
+    /// Replicas on this node that were found damaged since its start, until their kept files are deleted.
+    watershed_hot_damaged_replicas: gauge;
     /// Events in the hot tier.
     watershed_hot_events: gauge by shard;
     /// Requests that were handed to an ingest actor, because they may take long to decode.
@@ -127,6 +135,8 @@ describe! {
     watershed_lake_cache_hits_total: counter by kind;
     /// Lookups that they did not answer.
     watershed_lake_cache_misses_total: counter by kind;
+    /// Files of the lake in which this node has found damage, until they are replaced or given up.
+    watershed_lake_damaged_files: gauge;
     /// Files of the lake's current snapshots that were missing or truncated at this node's last
     /// check.
     watershed_lake_missing_files: gauge;
@@ -138,6 +148,8 @@ describe! {
     watershed_lake_requests_total: counter by kind, method;
     /// Rows that deletion or retention removed.
     watershed_lake_rows_deleted_total: counter;
+    /// Files that finished rounds of the scrub have read.
+    watershed_lake_scrubbed_files_total: counter;
     /// Maintenance jobs of the cluster that keep failing or cannot delete files.
     watershed_maintenance_failing_jobs: gauge;
     /// The effective `memory_budget`.

@@ -86,7 +86,7 @@ async fn run(
     // Their files are checked before the start, which may take long.
     reload::settings(&config, &config, "")?;
     let (access, storage) = (config.access()?, config.storage()?);
-    let folder = DataFolder::open(&storage)?;
+    let folder = DataFolder::open_to_serve(&storage)?;
     identity::check_folder(&config.data_dir)?;
     for warning in config.retention_warnings() {
         tracing::warn!("{warning}");
@@ -369,6 +369,6 @@ async fn start(
     }
     let node = Node::start(settings, membership, lake).await?;
     let first = node.routing().shard_counts().next();
-    recorded::shards(&config.data_dir, first.unwrap_or(config.shards))?;
+    recorded::shards_of_log(&config.data_dir, first.unwrap_or(config.shards))?;
     Ok(node)
 }

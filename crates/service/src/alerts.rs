@@ -151,10 +151,13 @@ impl Service {
     }
 
     pub(crate) async fn drop_old_silences(&self, tenant: &TenantId) -> Result<(), Refusal> {
+        let Ok(now_us) = self.parts.node.clock().trusted_us() else {
+            return Ok(());
+        };
         let objects = self.parts.node.objects();
         for object in objects.list(tenant, SILENCE).await.map_err(refusal)? {
             let silence: Silence = serde_json::from_slice(&object.value).unwrap_or_default();
-            if silence.ends_at_ms < now_ms() - SILENCE_KEPT_MS {
+            if silence.ends_at_ms < now_us / 1000 - SILENCE_KEPT_MS {
                 let key = ObjectKey::new(tenant, SILENCE, &object.name).map_err(refusal)?;
                 // Another request may have deleted it.
                 objects.delete(key, object.version).await.ok();

@@ -81,6 +81,14 @@ impl Service {
             .map_err(refusal)
     }
 
+    /// Accepts this node's clock after a jump, if it shows the caller's time.
+    pub fn confirm_time(&self, caller: &Caller, time_us: i64) -> Result<(), Refusal> {
+        caller.require(Access::ClusterAdmin)?;
+        caller.audit_detail("time_us", time_us);
+        let confirmed = self.parts.node.clock().confirm(time_us);
+        confirmed.map_err(|doubt| Refusal::Precondition(doubt.to_string()))
+    }
+
     /// Starts a backup of the cluster.
     pub fn backup(&self, caller: &Caller, request: &BackupRequest) -> Result<Chunks, Refusal> {
         caller.require(Access::ClusterAdmin)?;

@@ -132,6 +132,9 @@ impl Service {
         metrics::gauge!("watershed_archive_failing_seconds").set(failing);
         let failing_jobs = node.operator().health().failing_jobs(false).len();
         metrics::gauge!("watershed_maintenance_failing_jobs").set(failing_jobs as f64);
+        let clock = node.clock();
+        metrics::gauge!("watershed_clock_in_doubt").set(u8::from(clock.warning().is_some()));
+        metrics::gauge!("watershed_clock_offset_seconds").set(clock.offset_us() as f64 / 1e6);
         metrics::gauge!("watershed_dead_letters").set(node.dead_letter_count() as f64);
         for shard in node.replicas() {
             let (id, positions) = (shard.id().to_string(), shard.positions());

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use watershed_catalog::SqliteCatalog;
-use watershed_lake::integrity::peek_file;
+use watershed_lake::integrity::{metadata_version as version, peek_file};
 use watershed_lake::storage::Files;
 
 use crate::lake_survey::{Layout, NAME, SHARED_TABLE};
@@ -23,8 +23,13 @@ pub(crate) async fn newest(files: &Files, folder: &str) -> anyhow::Result<Option
     let Some(highest) = names.clone().filter_map(version).max() else {
         return Ok(None);
     };
+    let names = Vec::from_iter(names.filter(|name| version(name) == Some(highest)));
+    // It is not read, so that a repair can find it damaged.
+    if let [only] = names[..] {
+        return Ok(Some(format!("{folder}/{only}")));
+    }
     let mut rivals = BTreeMap::new();
-    for name in names.filter(|name| version(name) == Some(highest)) {
+    for name in names {
         let location = format!("{folder}/{name}");
         // A writer that lost deletes its file, unless it was deposed or gave up before.
         let table = peek_file(&location, files).await?;
@@ -57,13 +62,4 @@ pub(crate) async fn adopt(
         }
     }
     Ok(())
-}
-
-/// The number at the start of a metadata file's name.
-pub(crate) fn version(location: &str) -> Option<u64> {
-    let name = location
-        .rsplit('/')
-        .next()?
-        .strip_suffix(".metadata.json")?;
-    name.split('-').next()?.parse().ok()
 }

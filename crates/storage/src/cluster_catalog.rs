@@ -12,10 +12,11 @@ use iceberg::{Error, ErrorKind, Result, TableIdent};
 use parking_lot::Mutex;
 use watershed_actors::{TableLog, TableLogError, TablePointers};
 use watershed_catalog::{PointerCatalog, Pointers};
+use watershed_lake::integrity::metadata_version as version;
 use watershed_lake::storage::Files;
 use watershed_schema::proto::SwapTable;
 
-use crate::bucket::{metadata_folder, newest, version};
+use crate::bucket::{metadata_folder, newest};
 
 #[derive(Clone, Debug)]
 pub(crate) struct ClusterPointers {

@@ -6,14 +6,18 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use watershed_actors::{DiskSpace, Node, Storage, StorageSettings, TableLog};
+use watershed_actors::salvage::DamagedControl;
+use watershed_actors::seed::{control_file, unreadable};
+use watershed_actors::{DiskSpace, Node, Repaired, Storage, StorageSettings, TableLog};
 use watershed_hot::{HotError, available_bytes, inode};
 use watershed_lake::Lake;
 use watershed_supervision::boxed;
 
 use crate::error::{StorageError, at};
+use crate::identity::{self, Identity};
 use crate::lake_folder::LakeFolder;
 use crate::lake_survey::{Expected, Layout};
+use crate::last_run;
 use crate::permissions::{self, apply_umask};
 use crate::recorded;
 use crate::settings::Settings;
@@ -40,9 +44,23 @@ pub struct DataFolder {
 impl DataFolder {
     /// Creates, locks and checks the data folder.
     pub fn open(config: &Settings) -> anyhow::Result<Self> {
+        Self::open_with(config, |_| Ok(None))
+    }
+
+    /// The same for a node that starts, which first replaces a damaged control log.
+    pub fn open_to_serve(config: &Settings) -> anyhow::Result<Self> {
+        Self::open_with(config, repair_control)
+    }
+
+    fn open_with(
+        config: &Settings,
+        repair: fn(&Settings) -> anyhow::Result<Option<Repaired>>,
+    ) -> anyhow::Result<Self> {
         apply_umask(config.umask);
         let path = config.data_dir.clone();
-        let lock = lock(&path)?;
+        let (lock, logs) = (lock(&path)?, path.join("shards"));
+        watershed_hot::finish_replacements(&logs).map_err(at(&logs))?;
+        let repaired_control = repair(config)?;
         let layout = Layout::of(config)?;
         let survey = Survey::take(config, layout.as_ref())?;
         let space = DiskSpace::open(&path, config.disk_reserve_bytes);
@@ -54,6 +72,15 @@ impl DataFolder {
             permissions::restrict(&path, config.umask);
         }
         survey.record.write(&path)?;
+        if !path.join(identity::FILE).exists()
+            && let Some(identity) = Identity::read(&path)?
+        {
+            tracing::warn!(
+                "{} was lost, and is taken from the control log",
+                identity::FILE
+            );
+            identity.write(&path)?;
+        }
         let count = path.join(recorded::SHARDS_FILE);
         if count.exists() && !recorded::has_logs(&path) {
             std::fs::remove_file(&count).map_err(at(&count))?;
@@ -67,6 +94,8 @@ impl DataFolder {
             adopt_lake: config.adopt_lake,
             is_member: !config.is_single,
             hot_limits: config.hot_limits,
+            last_run: last_run::load(&path),
+            repaired_control,
             check_timeout: if is_local {
                 LOCAL_CHECK_TIMEOUT
             } else {
@@ -107,6 +136,7 @@ impl DataFolder {
         let cause = tokio::select! {
             cause = self.watch_files(node) => cause,
             never = lake_folder => match never {},
+            never = last_run::keep(&self.path, node.clock()) => match never {},
         };
         let error = StorageError::Gone {
             folder: self.path.clone(),
@@ -117,11 +147,8 @@ impl DataFolder {
     }
 
     async fn watch_files(&self, node: &Node) -> HotError {
-        let files = [
-            self.path.join(LOCK_FILE),
-            watershed_actors::seed::control_file(&self.path.join("shards")),
-        ];
-        let files = Arc::new(files.map(|file| (inode(&file), file)));
+        let lock = self.path.join(LOCK_FILE);
+        let locked = inode(&lock);
         let mut recorded_shards = 0;
         loop {
             let routing = node.routing();
@@ -133,22 +160,13 @@ impl DataFolder {
                     recorded_shards = shards;
                 }
             }
-            let (node, files) = (node.clone(), Arc::clone(&files));
+            let (node, lock) = (node.clone(), lock.clone());
             let checked = tokio::task::spawn_blocking(move || {
-                if let Some((_, file)) = files
-                    .iter()
-                    .find(|(opened, file)| opened.is_none() || inode(file) != *opened)
-                {
-                    return Err(HotError::Gone(file.clone()));
+                if locked.is_none() || inode(&lock) != locked {
+                    return Err(HotError::Gone(lock));
                 }
                 node.storage().space().refresh();
-                // A replica that moves to another node is closed before its file is deleted.
-                let check = || {
-                    node.replicas()
-                        .iter()
-                        .try_for_each(watershed_actors::Replica::check_files)
-                };
-                check().or_else(|_| check())
+                node.check_files()
             });
             if let Ok(Err(gone)) = checked.await {
                 return gone;
@@ -187,6 +205,17 @@ impl DataFolder {
             tokio::time::sleep(WATCH_INTERVAL).await;
         }
     }
+}
+
+fn repair_control(config: &Settings) -> anyhow::Result<Option<Repaired>> {
+    let logs = config.data_dir.join("shards");
+    let failed =
+        |error| anyhow::anyhow!(unreadable(&control_file(&logs), &error, !config.is_single));
+    let Some(damaged) = DamagedControl::find(&logs, config.circumstances()).map_err(failed)? else {
+        return Ok(None);
+    };
+    anyhow::ensure!(!damaged.is_refused(), damaged.advice());
+    damaged.repair().map_err(failed)
 }
 
 /// Creates a folder and locks it for this process.

@@ -1,5 +1,7 @@
 //! The storage checks of `watershed doctor`. They share their rules with `serve` and change nothing.
 
+mod logs;
+
 use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
 use std::os::unix::fs::PermissionsExt as _;
@@ -8,15 +10,11 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use tokio::time::timeout;
-use watershed_actors::recovery::{inspect_shard, verify_log};
-use watershed_actors::seed::{DAMAGED_SHARD_ADVICE, control_file, shard_file};
 use watershed_actors::{ArchiveError, DiskSpace, TableLog};
 use watershed_hot::Summary;
 use watershed_lake::integrity::{
-    S3_TABLES_WARNING, archived_below, describe_missing, is_in_s3_tables, peek, peek_file,
-    probe_commit,
+    Plan, REPAIR, S3_TABLES_WARNING, archived_below, is_in_s3_tables, peek, peek_file, probe_commit,
 };
-use watershed_lake::storage::{Files, S3};
 use watershed_lake::{Pinned, rest};
 use watershed_schema::{Seq, ShardId};
 use watershed_supervision::boxed;
@@ -29,7 +27,9 @@ use crate::settings::Settings;
 use crate::survey::{LOCK_FILE, START_BYTES_MIN, Survey, without_login};
 
 const CATALOG_TIMEOUT: Duration = Duration::from_secs(10);
-const FILES_TIMEOUT: Duration = Duration::from_secs(30);
+const FILES_TIMEOUT: Duration = Duration::from_secs(60);
+/// The part of that time in which the contents of data files are read.
+const SEARCH_TIME: Duration = Duration::from_secs(20);
 
 /// The outcome of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,10 +87,11 @@ impl Doctor<'_> {
     async fn run(&mut self) -> anyhow::Result<()> {
         self.folder()?;
         crate::identity::check_folder(&self.config.data_dir)?;
+        self.control_log();
         let layout = Layout::of(self.config)?;
         let survey = Survey::take(self.config, layout.as_ref())?;
         if survey.has_run {
-            self.logs();
+            self.shard_logs();
         } else {
             self.report(
                 Severity::Ok,
@@ -174,57 +175,13 @@ impl Doctor<'_> {
         Ok(())
     }
 
-    fn logs(&mut self) {
-        let (logs, before) = (self.config.data_dir.join("shards"), self.findings.len());
-        if !self.is_running
-            && let Err(error) = verify_log(&control_file(&logs))
-        {
-            self.report(
-                Severity::Fail,
-                "shards",
-                format!("{}: {error}", control_file(&logs).display()),
-            );
-        }
-        for shard in (0..self.config.shards).map(ShardId) {
-            let file = shard_file(&logs, shard);
-            let verified = if self.is_running {
-                Ok(())
-            } else {
-                verify_log(&file)
-            };
-            match verified.and_then(|()| inspect_shard(&file).map_err(std::io::Error::other)) {
-                Ok(Some(summary)) => drop(self.shards.insert(shard, summary)),
-                // A member of a cluster need not hold every shard.
-                Ok(None) if !self.config.is_single => {}
-                Ok(None) => self.report(Severity::Fail, "shards", format!("{} is missing: put it back, or the next start gives up its unarchived events", file.display())),
-                Err(error) => self.report(Severity::Fail, "shards", format!("{}: {error}; {DAMAGED_SHARD_ADVICE}", file.display())),
-            }
-        }
-        if self.findings.len() == before {
-            self.report(
-                Severity::Ok,
-                "shards",
-                format!(
-                    "{} of {} shards are in {}",
-                    self.shards.len(),
-                    self.config.shards,
-                    logs.display()
-                ),
-            );
-        }
-    }
-
     /// Returns the tables whose files can be checked.
     async fn catalog(
         &mut self,
         layout: Option<&Layout>,
         survey: &Survey,
     ) -> anyhow::Result<Vec<Pinned>> {
-        // Retries would outlast the timeout, and hide the store's response.
-        let files = Files::new(S3 {
-            retries_max: 2,
-            ..self.config.lake.buckets.clone()
-        });
+        let files = crate::peek::files(self.config);
         let (mut tables, mut is_moved) = (Vec::new(), false);
         let name = if let Some(layout) = layout {
             let found = layout.survey(&survey.expected)?;
@@ -362,6 +319,27 @@ impl Doctor<'_> {
         Ok(())
     }
 
+    fn repair(&mut self, location: &str, plan: &Plan) {
+        let mut lines = plan.describe();
+        let Some(last) = lines.last_mut() else {
+            let unread = match plan.unchecked_files {
+                0 => "and intact".to_owned(),
+                files => format!("but the contents of the {files} oldest were not read"),
+            };
+            let message = format!("{location}: all files are in place, {unread}");
+            return self.report(Severity::Ok, "lake", message);
+        };
+        *last = format!("{last}; {REPAIR}");
+        // A running node may just have expired earlier snapshots.
+        let severity = match self.is_running && !plan.changes_snapshot() {
+            true => Severity::Warn,
+            false => Severity::Fail,
+        };
+        for line in lines {
+            self.report(severity, "lake", line);
+        }
+    }
+
     async fn files(&mut self, tables: &[Pinned]) {
         for table in tables {
             let location = table.table.metadata().location();
@@ -371,20 +349,8 @@ impl Doctor<'_> {
                     self.report(Severity::Fail, "lake", problem);
                 }
             }
-            match timeout(
-                FILES_TIMEOUT,
-                table.missing_files(watershed_lake::integrity::Extent::All),
-            )
-            .await
-            {
-                Ok(Ok(missing)) => match describe_missing(&missing) {
-                    Some(problem) => self.report(Severity::Fail, "lake", problem),
-                    None => self.report(
-                        Severity::Ok,
-                        "lake",
-                        format!("{location}: all files are in place"),
-                    ),
-                },
+            match timeout(FILES_TIMEOUT, table.plan_repair(SEARCH_TIME)).await {
+                Ok(Ok(plan)) => self.repair(location, &plan),
                 Ok(Err(error)) => {
                     self.report(Severity::Fail, "lake", format!("{location}: {error}"));
                 }

@@ -4,17 +4,19 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use watershed_hot::HotError;
-use watershed_lake::integrity::{OtherOwner, RelocateError};
+use watershed_lake::integrity::{OtherOwner, RelocateError, check_json};
 
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
     #[error("{}: {cause}", path.display())]
     File { path: PathBuf, cause: io::Error },
+    #[error("{} is damaged ({reason}): put a good copy back, or delete it", file.display())]
+    Unreadable { file: PathBuf, reason: String },
     #[error("data_dir {}: {cause}", folder.display())]
     Unusable { folder: PathBuf, cause: io::Error },
     #[error("data_dir {}: another process uses it", .0.display())]
     Locked(PathBuf),
-    #[error("shards: {} was made with {created}, the settings say {configured}; change the setting `shards` to {created} (`watershed cluster shards` adds more)", folder.display())]
+    #[error("shards: {} was made with {created}, the settings say {configured}; change the setting `shards` to {created} (`watershed cluster shards` adds more). If shards.count there is damaged, delete it", folder.display())]
     Shards {
         folder: PathBuf,
         created: u16,
@@ -26,7 +28,7 @@ pub enum StorageError {
     Restoring(PathBuf),
     #[error(
         "{} is missing: put it back or restore a backup. A cluster member can join again with an empty data folder; a single node can \
-         start once with the setting adopt_lake=true, which keeps the lake and the remaining shards but loses all API keys, \
+         start once with `--set adopt_lake=true`, which keeps the lake and the remaining shards but loses all API keys, \
          so a node that had keys needs an admin key",
         .0.display()
     )]
@@ -68,6 +70,8 @@ pub enum StorageError {
     )]
     Outside(PathBuf),
     #[error(transparent)]
+    Damaged(#[from] watershed_lake::Damage),
+    #[error(transparent)]
     Owner(#[from] OtherOwner),
     #[error(transparent)]
     Relocate(#[from] RelocateError),
@@ -96,6 +100,12 @@ pub(crate) fn read_json<T: serde::de::DeserializeOwned>(
 ) -> Result<Option<T>, StorageError> {
     match std::fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        read => serde_json::from_slice(&read.map_err(at(path))?).map_err(at(path)),
+        read => {
+            let (json, file) = (read.map_err(at(path))?, path.to_owned());
+            let checked = check_json(&json).map_err(str::to_owned);
+            let parsed = checked
+                .and_then(|()| serde_json::from_slice(&json).map_err(|error| error.to_string()));
+            parsed.map_err(|reason| StorageError::Unreadable { file, reason })
+        }
     }
 }

@@ -4,10 +4,13 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
+use watershed_actors::recovery::StoredControl;
+use watershed_lake::integrity::sealed_json;
 
 use crate::durable::write_durably;
+use crate::error::read_json;
 
-const FILE: &str = "node.json";
+pub(crate) const FILE: &str = "node.json";
 
 /// The content of `node.json`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -64,18 +67,32 @@ impl Identity {
     }
 
     pub fn read(folder: &Path) -> anyhow::Result<Option<Self>> {
-        let path = folder.join(FILE);
-        match std::fs::read(&path) {
-            Ok(text) => Ok(Some(
-                serde_json::from_slice(&text).with_context(|| path.display().to_string())?,
-            )),
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(error).with_context(|| path.display().to_string()),
+        match read_json(&folder.join(FILE))? {
+            None => Self::of_control_log(folder),
+            identity => Ok(identity),
+        }
+    }
+
+    /// After the loss of the file, a new identity would not be that of the folder's logs.
+    fn of_control_log(folder: &Path) -> anyhow::Result<Option<Self>> {
+        let stored = StoredControl::read(&folder.join("shards")).unwrap_or_default();
+        match Vec::from_iter(&stored.view.nodes)[..] {
+            [] => Ok(None),
+            [(id, node)] => Ok(Some(Self {
+                join_id: node.join_id.clone(),
+                node: id.0,
+                cluster_id: stored.view.cluster_id.clone(),
+                ..Self::draw()
+            })),
+            _ => anyhow::bail!(
+                "{} is missing: put it back, or start this member of a cluster with an empty data folder",
+                folder.join(FILE).display()
+            ),
         }
     }
 
     pub fn write(&self, folder: &Path) -> anyhow::Result<()> {
-        write_durably(&folder.join(FILE), &serde_json::to_string(self)?)
+        write_durably(&folder.join(FILE), &sealed_json(self)?)
     }
 }
 

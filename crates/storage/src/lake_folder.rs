@@ -12,7 +12,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::Mutex;
 use watershed_catalog::SqliteCatalog;
 use watershed_hot::inode;
-use watershed_lake::integrity::{OWNER_FILE, relocate};
+use watershed_lake::integrity::{OWNER_FILE, relocate, sealed_json};
 use watershed_lake::storage::{Files, Guard};
 
 use crate::durable::write_durably;
@@ -189,7 +189,7 @@ async fn move_table(
     tracing::info!(table = name, folder = %table.folder.display(), "the table is in a new location: rewriting the paths in its metadata");
     if let Some(owner) = table.owner()? {
         let file = table.folder.join(OWNER_FILE);
-        let text = serde_json::to_string(&owner).map_err(at(&file))?;
+        let text = sealed_json(&owner).map_err(at(&file))?;
         write_durably(&file, &text).map_err(at(&file))?;
     }
     let location = format!("file://{}", table.metadata.display());

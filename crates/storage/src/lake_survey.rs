@@ -7,10 +7,11 @@ use std::path::{Component, Path, PathBuf};
 use serde::Deserialize;
 use watershed_hot::inode;
 use watershed_lake::integrity::{
-    Claimant, OWNER_FILE, OtherOwner, Owner, is_relocating, local_path,
+    Claimant, OWNER_FILE, OtherOwner, Owner, check_json, is_relocating, local_path,
+    metadata_version,
 };
 
-use crate::error::{StorageError, read_json};
+use crate::error::{StorageError, at};
 use crate::settings::Catalog;
 use crate::settings::Settings;
 
@@ -77,7 +78,14 @@ impl LocalTable {
 
     /// The owner of a moved or copied lake is its cluster, but no particular data folder.
     pub(crate) fn owner(&self) -> Result<Option<Owner>, StorageError> {
-        let mut owner: Option<Owner> = read_json(&self.folder.join(OWNER_FILE))?;
+        let file = self.folder.join(OWNER_FILE);
+        let mut owner = match std::fs::read(&file) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
+            read => Some(Owner::parse(
+                &file.to_string_lossy(),
+                &read.map_err(at(&file))?,
+            )?),
+        };
         if let Some(owner) = owner.as_mut().filter(|_| self.is_moved) {
             owner.folder_id.clear();
         }
@@ -210,6 +218,13 @@ impl Layout {
             }
         }
         match self.newest_metadata(name) {
+            // The repair writes the lost file again. The one before it may lack a deletion.
+            Some((_, newest))
+                if expected.adopt
+                    && newest.parent().and_then(inode) == recorded.parent().and_then(inode) =>
+            {
+                Ok(LocalTable::of(recorded.to_owned(), false))
+            }
             Some((_, newest)) if expected.adopt => Ok(LocalTable::of(newest, true)),
             _ if recorded.exists() && self.has_default_warehouse => {
                 Err(StorageError::Outside(recorded.to_owned()))
@@ -243,14 +258,7 @@ impl Layout {
     /// The readable metadata file with the highest version, and that version.
     fn newest_metadata(&self, table: &str) -> Option<(u64, PathBuf)> {
         let versioned = |file: std::fs::DirEntry| {
-            let version: u64 = file
-                .file_name()
-                .to_str()?
-                .strip_suffix(".metadata.json")?
-                .split('-')
-                .next()?
-                .parse()
-                .ok()?;
+            let version = metadata_version(file.file_name().to_str()?)?;
             Some((version, file.metadata().ok()?.modified().ok()?, file.path()))
         };
         let mut files: Vec<_> = self
@@ -278,7 +286,9 @@ fn table_uuid(metadata: &Path) -> Option<String> {
     struct Metadata {
         table_uuid: String,
     }
-    Some(read_json::<Metadata>(metadata).ok()??.table_uuid)
+    let json = std::fs::read(metadata).ok()?;
+    check_json(&json).ok()?;
+    Some(serde_json::from_slice::<Metadata>(&json).ok()?.table_uuid)
 }
 
 /// An absolute path without `.`, `..` or a trailing slash, as object stores need it. Symbolic links

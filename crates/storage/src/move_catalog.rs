@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use anyhow::{bail, ensure};
 use iceberg::MetadataLocation;
+use watershed_lake::integrity::metadata_version as version;
 use watershed_lake::integrity::peek_file;
 use watershed_lake::storage::Files;
 use watershed_lake::{Lake, Pinned, rest};
 use watershed_supervision::boxed;
 
-use crate::bucket::{metadata_folder, newest, version};
+use crate::bucket::{metadata_folder, newest};
 use crate::settings::{Catalog, Settings};
 
 /// Closes the configured REST catalog's tables to all nodes, and writes their metadata to

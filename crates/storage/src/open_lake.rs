@@ -17,6 +17,9 @@ use crate::settings::Settings;
 /// The disk space for states, as a multiple of their memory.
 const STATE_DISK_FACTOR: usize = 32;
 
+/// The file in the data folder that lists the damaged files of the lake, while there are any.
+pub(crate) const DAMAGE_LIST: &str = "lake-damage.json";
+
 /// Opens the lake for a node, and starts to create or upgrade its tables.
 #[boxed]
 pub async fn open_lake(
@@ -41,7 +44,7 @@ pub async fn prepare_in_cluster(config: &Settings, lake: Option<&Lake>) -> anyho
     }
 }
 
-/// Opens the lake without changing its tables. Fails if it is known to have another owner.
+/// Opens the lake, and changes its tables only to repair their metadata files for an adoption. Fails if it is known to have another owner.
 #[boxed]
 pub async fn connect_lake(config: &Settings, folder: &DataFolder) -> anyhow::Result<Option<Lake>> {
     let cache = config.data_dir.join(DiskSpace::CACHE_FOLDER);
@@ -52,6 +55,7 @@ pub async fn connect_lake(config: &Settings, folder: &DataFolder) -> anyhow::Res
     };
     let state_bytes = STATE_DISK_FACTOR.saturating_mul(config.lake.state_cache_bytes);
     let mut files = Files::new(config.lake.buckets.clone())
+        .with_damage_list(config.data_dir.join(DAMAGE_LIST), true)
         .with_cache(config.lake.cache_bytes)
         .with_state_cache(config.lake.state_cache_bytes)
         .with_state_folder(
@@ -102,6 +106,12 @@ pub async fn connect_lake(config: &Settings, folder: &DataFolder) -> anyhow::Res
     let lake = lake
         .with_files(files.with_encodings(config.lake.encodings))
         .listing(config.lake.own_tables.clone());
+    // If it fails here, the adoption tries again and reports the cause.
+    if config.adopt_lake
+        && let Err(error) = lake.repair_table_files().await
+    {
+        tracing::debug!(%error, "cannot check the metadata files of the tables yet");
+    }
     // The archiver checks a lake that does not respond now.
     if let Ok(Ok(owner)) = tokio::time::timeout(REMOTE_CHECK_TIMEOUT, lake.owner()).await {
         folder

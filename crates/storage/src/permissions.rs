@@ -8,7 +8,9 @@ use std::path::Path;
 use rustix::fs::Mode;
 
 /// The entries that a node creates in its data folder.
-const OWN_ENTRIES: [&str; 11] = [
+const OWN_ENTRIES: [&str; 13] = [
+    "clock.json",
+    "clock.new",
     "cluster.id",
     "folder.json",
     "lake",

@@ -20,6 +20,14 @@ pub fn shards(folder: &Path, shards: u16) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Records the control log's number, which a lost or damaged record is replaced by.
+pub fn shards_of_log(folder: &Path, shards: u16) -> anyhow::Result<()> {
+    if shard_count(folder) != Some(shards) {
+        write_durably(&folder.join(SHARDS_FILE), &shards.to_string())?;
+    }
+    Ok(())
+}
+
 /// The recorded number of shards. It does not count in a folder that never joined a cluster or founded one.
 #[must_use]
 pub fn shard_count(folder: &Path) -> Option<u16> {
@@ -49,7 +57,12 @@ pub(crate) fn has_logs(folder: &Path) -> bool {
 /// because their events still are. A tenant is recorded before its first event is spread.
 pub fn spread(folder: &Path, wanted: Vec<TenantId>) -> anyhow::Result<Vec<TenantId>> {
     let path = folder.join("tenants.spread");
-    let known = names(&path).with_context(|| path.display().to_string())?;
+    let known = names(&path).with_context(|| {
+        let path = path.display();
+        format!(
+            "{path} is damaged: delete it, and list all tenants that it had in high_volume_tenants"
+        )
+    })?;
     let wanted: BTreeSet<TenantId> = wanted.into_iter().collect();
     for tenant in known.difference(&wanted) {
         tracing::info!(%tenant, "the tenant stays spread over all shards, although high_volume_tenants no longer lists it");

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use watershed_actors::salvage::Circumstances;
 use watershed_lake::storage::S3;
 use watershed_lake::{Encodings, Partitioning, rest};
 use watershed_schema::TenantId;
@@ -20,6 +21,16 @@ pub struct Settings {
     pub advertise_addr: String,
     pub zone: String,
     pub lake: LakeSettings,
+}
+
+impl Settings {
+    pub(crate) fn circumstances(&self) -> Circumstances {
+        Circumstances {
+            is_member: !self.is_single,
+            adopts: self.adopt_lake,
+            has_lake: !matches!(self.lake.catalog, Catalog::None),
+        }
+    }
 }
 
 /// The settings in `[lake]` that opening a lake needs.

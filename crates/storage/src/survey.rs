@@ -10,11 +10,12 @@ use serde::{Deserialize, Serialize};
 use watershed_actors::recovery::inspect_shard;
 use watershed_actors::seed::{control_file, shard_file};
 use watershed_hot::inode;
-use watershed_lake::integrity::{Claimant, Owner, local_path};
+use watershed_lake::integrity::{Claimant, Owner, local_path, sealed_json};
 use watershed_schema::{Seq, ShardId};
 
 use crate::durable::write_durably;
 use crate::error::{StorageError, at, read_json};
+use crate::identity::Identity;
 use crate::lake_survey::{Expected, Layout, resolved};
 use crate::recorded::{SHARDS_FILE, added, has_logs};
 use crate::settings::Catalog;
@@ -56,7 +57,7 @@ impl Record {
             return Ok(());
         }
         let path = folder.join(RECORD_FILE);
-        let text = serde_json::to_string(self).map_err(at(&path))?;
+        let text = sealed_json(self).map_err(at(&path))?;
         write_durably(&path, &text).map_err(at(&path))
     }
 
@@ -98,12 +99,6 @@ impl Record {
     }
 }
 
-/// The part of `node.json` that matters here.
-#[derive(Default, Deserialize)]
-struct Membership {
-    cluster_id: String,
-}
-
 /// The findings about a data folder that a node may start in.
 pub(crate) struct Survey {
     /// The record as it should be from now on.
@@ -134,9 +129,8 @@ impl Survey {
         let mut record = Record::read(&folder)?.unwrap_or_default();
         let lake = lake_locations(config, layout)?;
         let is_new_location = record.locate(&folder, &lake)?;
-        let cluster_id = read_json::<Membership>(&folder.join("node.json"))?
-            .unwrap_or_default()
-            .cluster_id;
+        let identity = Identity::read(&folder)?;
+        let cluster_id = identity.map(|it| it.cluster_id).unwrap_or_default();
 
         let (logs, is_single) = (folder.join("shards"), config.is_single);
         let mut shards = (0..config.shards)

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use arrow::compute::SortOptions;
@@ -85,24 +86,50 @@ pub fn rows_with(shard: ShardId, from: u64, to: u64, payload: Option<&str>) -> R
 impl World {
     pub async fn new() -> Self {
         let dir = tempfile::tempdir().expect("a folder");
-        let warehouse = format!("file://{}/warehouse", dir.path().display());
-        let path = dir.path().join("catalog.db");
-        let catalog = Arc::new(
-            SqliteCatalog::open(&path, "watershed", &warehouse, storage::local())
-                .await
-                .expect("opens"),
-        );
-        let port = Arc::new(Port::new(Arc::clone(&catalog)));
-        let lake = Lake::open(Arc::clone(&catalog) as _)
-            .await
-            .expect("opens")
-            .with_updates(Arc::clone(&port) as _);
+        let (catalog, port, _) = Self::open(dir.path()).await;
+        let lake = Lake::open(Arc::clone(&catalog) as _).await.expect("opens");
+        let lake = lake.with_updates(Arc::clone(&port) as _);
         Self {
             dir,
             catalog,
             port,
             lake,
         }
+    }
+
+    async fn open(dir: &Path) -> (Arc<SqliteCatalog>, Arc<Port>, Lake) {
+        let warehouse = format!("file://{}/warehouse", dir.display());
+        let path = dir.join("catalog.db");
+        let catalog = SqliteCatalog::open(&path, "watershed", &warehouse, storage::local()).await;
+        let catalog = Arc::new(catalog.expect("opens"));
+        let port = Arc::new(Port::new(Arc::clone(&catalog)));
+        let lake = Lake::new(Arc::clone(&catalog) as _, Default::default());
+        let lake = lake.with_updates(Arc::clone(&port) as _);
+        (catalog, port, lake)
+    }
+
+    /// Empties all caches.
+    pub async fn restart(&mut self) {
+        (self.catalog, self.port, self.lake) = Self::open(self.dir.path()).await;
+    }
+
+    /// The contents of all files.
+    pub fn save(&self) -> BTreeMap<PathBuf, Vec<u8>> {
+        let read = |path: PathBuf| Some((path.clone(), std::fs::read(path).ok()?));
+        walk(self.dir.path()).into_iter().filter_map(read).collect()
+    }
+
+    /// Goes back to the files that were saved.
+    pub async fn restore(&mut self, saved: &BTreeMap<PathBuf, Vec<u8>>) {
+        // SQLite removes its log by name when the last connection closes.
+        let elsewhere = tempfile::tempdir().expect("a folder");
+        (self.catalog, self.port, self.lake) = Self::open(elsewhere.path()).await;
+        std::fs::remove_dir_all(self.dir.path()).expect("removes");
+        for (path, content) in saved {
+            std::fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
+            std::fs::write(path, content).expect("writes");
+        }
+        self.restart().await;
     }
 
     /// Writes `[from, to)` of a shard; the request that would make it visible.

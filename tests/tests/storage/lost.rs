@@ -123,7 +123,7 @@ async fn lost_shard_file_continues_after_the_lake() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn outdated_or_damaged_logs_are_refused() {
+async fn outdated_logs_are_refused_and_overwritten_ones_rebuilt() {
     let root = Root::new();
     let [data, logs, older] = ["data", "data/shards", "older"].map(|name| root.path(name));
     archive(&data, &[], 0..10).await;
@@ -139,7 +139,10 @@ async fn outdated_or_damaged_logs_are_refused() {
     let shard = root.path("data/shards/shard-0.db");
     remove_database(&shard);
     fs::write(&shard, [7; 4096]).unwrap();
-    assert_refused(&data, &[], "move it away");
+    assert_contains(&doctor(1, &data, &[]), "shard-0.db is damaged");
+    let server = start(&data, &[]);
+    until_readyz(&server, "gave up 0 events").await;
+    assert_stored(&server, 0..30).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -191,7 +191,9 @@ async fn copy_on_another_machine_is_refused_while_the_original_runs() {
     // On another machine, nothing is at the original's path.
     let record = root.path("copy/folder.json");
     let text = fs::read_to_string(&record).unwrap();
-    fs::write(&record, text.replace(&original, &root.path("nowhere"))).unwrap();
+    // Without the white space at its end, which is its checksum.
+    let text = text.trim_end().replace(&original, &root.path("nowhere"));
+    fs::write(&record, text).unwrap();
 
     let server = start(&original, &shared);
     assert_refused(&copy, &shared, "which is running");

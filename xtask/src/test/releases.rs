@@ -12,6 +12,8 @@ const NEED_BINARIES: &str = "(test(#operations::rolling::*)
     - test(=operations::rolling::long::secret_and_tls_are_rolled_out_without_an_outage))
     | test(=reading::error_statuses::upgrade_keeps_statuses_and_links_and_finds_no_new_error)
     | test(=operations::keys::long::key_committed_by_released_nodes_applies_after_their_upgrade)
+    | test(#storage::clock::future::*)
+    | test(=storage::clock::cluster::nodes_of_a_release_without_times_raise_no_doubt)
     | test(=scripts::bugs_upgrade)
     | test(=scripts::policy_upgrade)
     | test(=scripts::words_upgrade)
@@ -21,6 +23,8 @@ const NEED_BINARIES: &str = "(test(#operations::rolling::*)
     | test(=operations::long::retries::retry_after_an_upgrade_is_stored_once)
     | test(=operations::catalog::long::tables_move_from_a_shared_catalog_file_of_the_last_release)
     | test(=lake::r2::long::tables_of_each_release_are_continued)
+    | test(=smoke::long::release_without_checks_of_clocks_loses_events_and_stops_archiving)
+    | test(=smoke::long::release_without_checks_of_write_ahead_logs_loses_events)
     | test(#long::upgrade::*) & binary(kubernetes)";
 /// A lake of a million rows, too large for the repository.
 const BOUNDS_SAMPLE: &str = "data-format-1-bounds.tar.zst";

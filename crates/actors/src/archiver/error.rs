@@ -1,9 +1,7 @@
 //! The errors of archiving.
 
 use std::io;
-use std::path::PathBuf;
 
-use watershed_hot::HotError;
 use watershed_lake::LakeError;
 use watershed_lake::integrity::OtherOwner;
 use watershed_schema::{Seq, ShardId};
@@ -61,17 +59,6 @@ pub enum ArchiveError {
         /// The shard's position.
         archived: Seq,
     },
-    /// A shard file is lost, and the position to continue at is unknown.
-    #[error("{} is missing, and the lake is needed to replace it: {cause}", file.display())]
-    LostShard {
-        /// The shard file.
-        file: PathBuf,
-        /// The lake's error.
-        cause: Box<ArchiveError>,
-    },
-    /// A shard file cannot be replaced.
-    #[error("cannot replace the shard file: {0}")]
-    Seed(#[from] HotError),
 }
 
 impl ArchiveError {

@@ -13,13 +13,13 @@ use watershed_cluster::EXPIRY_REVISION;
 use watershed_hot::{ScanRequest, Store};
 use watershed_schema::{Column, EventBatch, Seq, Value};
 
+use crate::Storage;
 use crate::common::storage::{HotLimits, Topic};
 use crate::common::tick::Tick;
 use crate::control::ControlHandle;
 use crate::control::shards::Shards;
 use crate::shard::ShardHandle;
 use crate::shard::replica::{ReadError, Replica};
-use crate::{Storage, now_us};
 
 /// A round deletes at least this fraction of a limit, because each costs a snapshot per shard.
 const STEPS: u32 = 20;
@@ -47,6 +47,9 @@ impl Retention {
     /// Returns the reason if events are due and cannot be deleted.
     async fn expire(&mut self) -> Result<(), String> {
         let HotLimits { age, bytes } = self.storage.settings().hot_limits;
+        // The size limit needs no clock.
+        let now_us = age.and_then(|_| self.control.clock().trusted_us().ok());
+        let age = age.filter(|_| now_us.is_some());
         let used = self.control.route().local.backlog().used();
         let excess = bytes
             .filter(|max| used > *max)
@@ -61,8 +64,8 @@ impl Retention {
                 .then_some(())
                 .ok_or_else(|| "upgrade all nodes".to_owned());
         }
-        let arrived_before_us = age.map_or(i64::MIN, |age| {
-            now_us().saturating_sub(i64::try_from(age.as_micros()).unwrap_or(i64::MAX))
+        let arrived_before_us = age.zip(now_us).map_or(i64::MIN, |(age, now_us)| {
+            now_us.saturating_sub(i64::try_from(age.as_micros()).unwrap_or(i64::MAX))
         });
         let replicas = self.shards.all().iter().filter_map(ShardHandle::replica);
         let replicas: Vec<_> = replicas.collect();

@@ -139,7 +139,12 @@ impl LakeCheck {
                 }
                 // The archiver reports a missing folder.
                 Err(_) if self.lake.check_folder().is_err() => None,
-                Err(error) => Some(format!("the lake cannot be read back: {error}")),
+                Err(error) => {
+                    if error.bad_file().is_some() && self.lake.damaged_files().is_empty() {
+                        metrics::gauge!("watershed_lake_missing_files").set(1.0);
+                    }
+                    Some(format!("the lake cannot be read back: {error}"))
+                }
             };
             self.storage.warn(Topic::MissingFiles, warning);
             sleep(pause.max(AUDIT_PAUSE)).await;

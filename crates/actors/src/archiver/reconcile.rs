@@ -1,108 +1,67 @@
-//! Brings shards and lake together at start, after a shard file was lost or with `adopt_lake`.
+//! Brings shards and lake together: after a shard file was lost or damaged, or at a start with `adopt_lake`.
 
-use std::io;
-use std::path::Path;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use uuid::Uuid;
 use watershed_lake::integrity::archived_below;
 use watershed_lake::{CommitRequest, Lake, Staged, StagedRange};
 use watershed_schema::{Epoch, Seq, ShardId};
 
 use super::check::{LakeCheck, claimant};
+use super::refill::Logs;
 use super::{ArchiveError, Due, stage};
-use crate::Settings;
-use crate::common::storage::Topic;
 use crate::control::ControlHandle;
+use crate::control::healing::{Cause, LakeEnds};
 use crate::shard::ShardHandle;
 use crate::shard::replica::StagedFiles;
-use crate::shard::seed::{SeededLog, shard_file};
+use crate::shard::salvage::LakeEnd;
+use crate::{Settings, Storage};
 
-/// Replaces lost files of shards that have no other replica by logs that continue after the lake's
-/// last event. An empty log would reuse positions below the watermark, which queries skip.
-pub(crate) async fn replace_lost_shards(
-    settings: &Settings,
-    control: &ControlHandle,
-    lake: Option<&Lake>,
-) -> Result<(), ArchiveError> {
-    let (me, storage) = (control.me_and_leader().0, settings.storage.settings());
-    let shards: Vec<ShardId> = control
-        .view()
-        .shards_of(me)
-        .filter(|shard| shard.0 < control.view().routing.shards() && control.holds_alone(*shard))
-        .collect();
-    for shard in shards {
-        let file = shard_file(&settings.data_dir, shard);
-        // Opening the shard reports a damaged file.
-        let Ok(summary) = watershed_hot::inspect(&file) else {
-            continue;
-        };
-        let is_lost = summary.is_none() && storage.has_run;
-        if !is_lost && !storage.adopt_lake {
-            continue;
-        }
-        let (archived, next_seq) = match Box::pin(end_in_lake(settings, control, lake, shard)).await
-        {
-            Err(cause) if is_lost => {
-                return Err(ArchiveError::LostShard {
-                    file,
-                    cause: Box::new(cause),
-                });
-            }
-            end => end?,
-        };
-        if is_lost || summary.map_or(Seq::FIRST, |summary| summary.next_seq) < next_seq {
-            move_aside(&file).map_err(ArchiveError::Folder)?;
-            SeededLog::shard(&file, me, archived, Seq::FIRST, next_seq, Vec::new(), None)?;
-            let warning = format!(
-                "{} was lost or outdated: shard {shard} continues at position {next_seq}, and its events that were not archived yet are lost",
-                file.display()
-            );
-            settings
-                .storage
-                .warn(Topic::LostShard(shard), Some(warning));
-        }
-    }
-    Ok(())
+/// Reads where the lake ends, for a shard that continues from there.
+pub(crate) struct Watermarks {
+    storage: Storage,
+    control: ControlHandle,
+    lake: Option<Arc<Lake>>,
 }
 
-/// A shard's watermark in the shared table, and its highest one in any table.
-async fn end_in_lake(
-    settings: &Settings,
-    control: &ControlHandle,
-    lake: Option<&Lake>,
-    shard: ShardId,
-) -> Result<(Seq, Seq), ArchiveError> {
-    let Some(lake) = lake else {
-        return Ok((Seq::FIRST, Seq::FIRST));
-    };
-    lake.check_folder().map_err(ArchiveError::Folder)?;
-    lake.prepare().await?;
-    let pinned = lake.pin().await?;
-    if !settings.storage.settings().adopt_lake {
-        let owner = pinned.lake_owner().await?;
-        claimant(&settings.storage, &control.view().cluster_id).must_claim(owner.as_ref())?;
-    }
-    let highest = lake.highest_watermark().await?;
-    Ok((
-        archived_below(&pinned.watermark, shard),
-        archived_below(&highest, shard),
-    ))
-}
-
-/// Keeps the remains of a shard file under another name.
-fn move_aside(file: &Path) -> io::Result<()> {
-    let (file, id) = (file.display(), Uuid::now_v7().simple());
-    for suffix in ["", "-wal", "-shm"] {
-        match std::fs::rename(
-            format!("{file}{suffix}"),
-            format!("{file}.replaced-{id}{suffix}"),
-        ) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-            _ => {}
+impl Watermarks {
+    pub(crate) fn new(
+        settings: &Settings,
+        control: &ControlHandle,
+        lake: Option<Arc<Lake>>,
+    ) -> Self {
+        Self {
+            storage: settings.storage.clone(),
+            control: control.clone(),
+            lake,
         }
     }
-    Ok(())
+}
+
+#[async_trait]
+impl LakeEnds for Watermarks {
+    async fn of(&self, shard: ShardId) -> Result<Option<LakeEnd>, Cause> {
+        let Some(lake) = &self.lake else {
+            return Ok(None);
+        };
+        lake.check_folder()?;
+        let is_adopted = self.storage.settings().adopt_lake;
+        if is_adopted {
+            lake.repair_table_files().await?;
+        }
+        lake.prepare().await?;
+        let pinned = lake.pin().await?;
+        if !is_adopted {
+            let owner = pinned.lake_owner().await?;
+            claimant(&self.storage, &self.control.view().cluster_id).must_claim(owner.as_ref())?;
+        }
+        Ok(Some(LakeEnd {
+            shared: archived_below(&pinned.watermark, shard),
+            highest: archived_below(&lake.highest_watermark().await?, shard),
+            is_adopted,
+        }))
+    }
 }
 
 impl LakeCheck {
@@ -123,9 +82,11 @@ impl LakeCheck {
         tracing::warn!(
             "adopt_lake is set: taking over the lake as it is; remove the setting after this start"
         );
+        self.lake.repair_table_files().await?;
         self.lake.prepare().await?;
         self.lake.take_over(&self.claimant.owner).await?;
-        self.lake.drop_missing_files(epoch).await?;
+        let shards = self.shards.all().to_vec();
+        self.lake.repair(&Logs { shards, due }, epoch).await?;
         for shard in self.shards.all() {
             let positions = shard.read_index().await?;
             let watermark = archived_below(&self.lake.watermark().await?, shard.id());

@@ -25,7 +25,10 @@ impl Archiver {
         };
         watershed_supervision::fail_point!("archive::lead_unconfirmed", everything, |_| Ok(()));
         let end = here.positions().tail();
-        while let Some(from_seq) = self.next_run(here, end, everything) {
+        // The positions of a replica that was closed meanwhile no longer advance.
+        while here.leads_in() == Some(term)
+            && let Some(from_seq) = self.next_run(here, end, everything)
+        {
             let turn = self.lake.turn().await;
             let rows = collect(shard, from_seq, end, self.limits()).await?;
             let range = self.write(here, term, rows.with_few_files()).await?;

@@ -14,6 +14,17 @@ pub enum StartError {
         /// The cause.
         reason: String,
     },
+    /// A replica's file must be replaced.
+    #[error(transparent)]
+    Damaged(watershed_hot::Damage),
+    /// A damaged or lost file could not be replaced.
+    #[error("{finding}; {cause}")]
+    Unrepaired {
+        /// The file, and what is wrong with it.
+        finding: String,
+        /// The obstacle.
+        cause: Box<dyn std::error::Error + Send + Sync>,
+    },
     /// The control group.
     #[error("control group: {0}")]
     Control(String),

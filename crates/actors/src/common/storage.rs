@@ -10,6 +10,8 @@ use parking_lot::Mutex;
 use watershed_lake::integrity::Claimant;
 use watershed_schema::ShardId;
 
+use super::clock::LastRun;
+
 pub use space::DiskSpace;
 
 /// The settings `hot_max_age` and `hot_max_size`.
@@ -19,6 +21,13 @@ pub struct HotLimits {
     pub age: Option<Duration>,
     /// The compressed events that a node keeps.
     pub bytes: Option<u64>,
+}
+
+/// Damage that was repaired before the node could report it.
+#[derive(Clone, Debug)]
+pub struct Repaired {
+    pub(crate) finding: String,
+    pub(crate) outcome: String,
 }
 
 /// Facts about the data folder that the actors need.
@@ -40,6 +49,10 @@ pub struct StorageSettings {
     pub is_member: bool,
     /// The retention of a node without a lake.
     pub hot_limits: HotLimits,
+    /// The clock at the end of the last run in this folder, if that is recorded.
+    pub last_run: Option<LastRun>,
+    /// The damage of the control log at this start.
+    pub repaired_control: Option<Repaired>,
 }
 
 /// Shared by the replicas, the archiver and the health endpoints. Cheap to clone.
@@ -68,6 +81,7 @@ pub(crate) enum LakeState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Topic {
     ControlCopy,
+    DamagedFiles,
     LostShard(ShardId),
     MissingFiles,
     Trimming,

@@ -99,7 +99,9 @@ impl Controller {
             return;
         }
         for _ in 0..STEPS_MAX {
-            let Reports { replicas, rates } = self.operator.reports().await;
+            let Reports {
+                replicas, rates, ..
+            } = self.operator.reports().await;
             if !self.is_in_charge() {
                 return;
             }

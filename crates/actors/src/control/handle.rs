@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use parking_lot::RwLock;
 use prost::Message as _;
 use tokio::sync::watch;
 use watershed_cluster::{Control, ControlView, Group, GroupError, Outcome, decode_outcome};
@@ -19,7 +20,8 @@ use watershed_schema::{EntryKind, Epoch, GroupId, Lsn, NodeId, ShardId, TenantId
 use crate::shard::opening::Opening;
 use crate::shard::raft_store::Disk;
 use crate::shard::route::{Route, propose};
-use crate::{Method, StartError};
+use crate::shard::seed::unreadable;
+use crate::{Clock, Method, StartError};
 
 const FOUND_DEADLINE: Duration = Duration::from_secs(10);
 const FRESH_DEADLINE: Duration = Duration::from_secs(5);
@@ -33,30 +35,54 @@ const LOOK_AGAIN: Duration = Duration::from_millis(2);
 #[derive(Clone)]
 pub(crate) struct ControlHandle {
     route: Route,
-    group: Group,
-    store: Store,
+    replica: Arc<RwLock<Opened>>,
     machine: Control,
     view: watch::Receiver<Arc<ControlView>>,
+}
+
+/// The replica, which is replaced if its file is damaged.
+struct Opened {
+    group: Group,
+    store: Store,
+    /// The last entry that the replaced one had applied.
+    applied_before: Option<Lsn>,
+}
+
+impl Opened {
+    async fn new(
+        opening: &Opening,
+        machine: &Control,
+        is_founder: bool,
+    ) -> Result<Self, StartError> {
+        let path = opening.file(GroupId::CONTROL);
+        let is_member = opening.storage.is_member();
+        let store = Store::open(&path, watershed_hot::Options::default())
+            .map_err(|error| StartError::Control(unreadable(&path, &error, is_member)))?;
+        let group = opening
+            .group(
+                GroupId::CONTROL,
+                &Disk::new(store.clone()),
+                Box::new(machine.clone()),
+                &Vec::from_iter(is_founder.then_some(opening.me)),
+            )
+            .await;
+        let failed = |error| format!("{}: {error}", path.display());
+        Ok(Self {
+            group: group.map_err(|error| {
+                StartError::Control(machine.failure().unwrap_or_else(|| failed(error)))
+            })?,
+            store,
+            applied_before: None,
+        })
+    }
 }
 
 impl ControlHandle {
     /// Opens the replica. `is_founder`: the cluster is this node, until others join.
     pub(crate) async fn open(opening: &Opening, is_founder: bool) -> Result<Self, StartError> {
-        let failed = |error: &dyn std::fmt::Display| StartError::Control(error.to_string());
-        let path = opening.data_dir.join("control.db");
-        let store = Store::open(&path, watershed_hot::Options::default())
-            .map_err(|error| failed(&error))?;
         let machine = Control::default();
         let view = machine.watch();
-        let disk = Disk::new(store.clone());
-        let group = opening
-            .group(
-                GroupId::CONTROL,
-                &disk,
-                Box::new(machine.clone()),
-                &Vec::from_iter(is_founder.then_some(opening.me)),
-            )
-            .await;
+        let replica = Opened::new(opening, &machine, is_founder).await?;
         let route = Route::new(
             GroupId::CONTROL,
             opening.local.clone(),
@@ -65,14 +91,36 @@ impl ControlHandle {
         );
         Ok(Self {
             route,
-            group: group.map_err(|error| match machine.failure() {
-                Some(reason) => StartError::Control(reason),
-                None => failed(&error),
-            })?,
-            store,
+            replica: Arc::new(RwLock::new(replica)),
             machine,
             view,
         })
+    }
+
+    /// Opens the file that has replaced a damaged one. The view stays as it is until the replica has caught up.
+    pub(crate) async fn reopen(&self, opening: &Opening, is_alone: bool) -> Result<(), StartError> {
+        let applied_before =
+            (self.group().status().applied).max(self.replica.read().applied_before);
+        self.machine.rewind();
+        let opened = Opened::new(opening, &self.machine, is_alone).await?;
+        *self.replica.write() = Opened {
+            applied_before,
+            ..opened
+        };
+        Ok(())
+    }
+
+    /// Lets the view follow a reopened replica that is at least as far as the one before.
+    pub(crate) fn publish_if_caught_up(&self) {
+        let replica = self.replica.read();
+        if self.machine.is_rewound() && replica.group.status().applied >= replica.applied_before {
+            self.machine.publish();
+        }
+    }
+
+    pub(crate) fn replica(&self) -> (Group, Store) {
+        let replica = self.replica.read();
+        (replica.group.clone(), replica.store.clone())
     }
 
     /// Follows the cluster.
@@ -118,7 +166,7 @@ impl ControlHandle {
     /// Waits until the view has every change of the routing before now. A replica whose disk hangs
     /// applies nothing more, but the routing's size shows whether it is current.
     pub(crate) async fn fresh_routing(&self) -> Result<(), GroupError> {
-        self.catch_up(|size| self.group.is_stalled() && self.view().routing.size() >= size)
+        self.catch_up(|size| self.group().is_stalled() && self.view().routing.size() >= size)
             .await
     }
 
@@ -126,7 +174,9 @@ impl ControlHandle {
     async fn catch_up(&self, is_enough: impl Fn(u64) -> bool) -> Result<(), GroupError> {
         let end = Instant::now() + FRESH_DEADLINE;
         let (wanted, size) = self.leaders_index().await?;
-        while self.group.status().applied < Some(wanted) && !size.is_some_and(&is_enough) {
+        let is_behind =
+            || self.group().status().applied < Some(wanted) || self.machine.is_rewound();
+        while is_behind() && !size.is_some_and(&is_enough) {
             if Instant::now() > end {
                 return Err(GroupError::NoLeader(FRESH_DEADLINE));
             }
@@ -139,9 +189,10 @@ impl ControlHandle {
         let no_leader = || GroupError::NotLeader { leader: None };
         let attempt = |leader, left| async move {
             if leader == self.route.me {
+                let group = self.group();
                 tokio::select! {
-                    confirmed = self.group.read_index() => confirmed?,
-                    () = self.group.out_of_contact() => return Err(no_leader()),
+                    confirmed = group.read_index() => confirmed?,
+                    () = group.out_of_contact() => return Err(no_leader()),
                 }
                 return Ok((Lsn(0), None));
             }
@@ -223,9 +274,13 @@ impl ControlHandle {
         &self.route
     }
 
+    pub(crate) fn clock(&self) -> &Clock {
+        self.route.local.clock()
+    }
+
     /// Removes the remains of purged commands from this node's files.
     pub(crate) fn scrub(&self, lsn: Lsn) {
-        self.store.scrub(lsn);
+        self.replica.read().store.scrub(lsn);
     }
 
     pub(crate) fn machine(&self) -> &Control {
@@ -246,14 +301,14 @@ impl ControlHandle {
     }
 
     pub(crate) async fn stopped(&self) -> StartError {
-        let mut leader = self.group.watch_leader();
+        let mut leader = self.group().watch_leader();
         while leader.changed().await.is_some() {}
         let reason = self.machine.failure();
         StartError::Control(reason.unwrap_or_else(|| "the replica stopped".to_owned()))
     }
 
-    pub(crate) fn group(&self) -> &Group {
-        &self.group
+    pub(crate) fn group(&self) -> Group {
+        self.replica.read().group.clone()
     }
 
     /// Whether a node answers now.
@@ -266,23 +321,19 @@ impl ControlHandle {
         self.route.peers.set_members(self.others()).await;
     }
 
-    /// Whether this node is the only voter.
+    /// Whether this node is the only voter. A replica that is being copied does not know yet.
     pub(crate) fn is_alone(&self) -> bool {
-        self.group
-            .status()
-            .voters
-            .iter()
-            .all(|voter| *voter == self.route.me)
+        let group = self.group();
+        let is_me = |voter: &NodeId| *voter == self.route.me;
+        group.damage().is_none() && group.status().voters.iter().all(is_me)
     }
 
     /// Founds the cluster unless it was founded before.
     pub(crate) async fn found(&self, found: Command) -> Result<(), StartError> {
         let failed = |error: GroupError| StartError::Control(error.to_string());
-        self.group
-            .wait_leader(FOUND_DEADLINE)
-            .await
-            .map_err(failed)?;
-        self.group.read_index().await.map_err(failed)?;
+        let group = self.group();
+        group.wait_leader(FOUND_DEADLINE).await.map_err(failed)?;
+        group.read_index().await.map_err(failed)?;
         if self.view().cluster_id.is_empty() {
             let outcome = self.propose(found).await.map_err(failed)?;
             outcome.map_err(|refusal| StartError::Control(refusal.to_string()))?;
@@ -302,7 +353,7 @@ impl ControlHandle {
 
     /// Fences older committers: the term of the control group.
     pub(crate) fn epoch(&self) -> Epoch {
-        Epoch(self.group.term().0)
+        Epoch(self.group().term().0)
     }
 
     /// Where the other nodes are; `None` for those that were removed.
@@ -326,7 +377,7 @@ impl ControlHandle {
     }
 
     pub(crate) async fn stop(&self) {
-        if let Err(error) = self.group.shutdown().await {
+        if let Err(error) = self.group().shutdown().await {
             tracing::warn!(%error, "the control group did not stop cleanly");
         }
     }

@@ -3,12 +3,14 @@
 //! It needs no request to another node, so it is available when nothing else is. Readiness, status,
 //! metrics and the log all use it. The texts contain no times: a text identifies its condition.
 
+pub(crate) mod damage;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use watershed_cluster::{ControlView, Group, due_groups, group_name};
-use watershed_schema::proto::{MaintenanceJob, NodeState};
+use watershed_schema::proto::{MaintenanceJob, NodeState, PeerDamage};
 use watershed_schema::{GroupId, NodeId, ShardId};
 
 use crate::control::ControlHandle;
@@ -145,6 +147,10 @@ pub struct Health {
     pub awaited: Vec<GroupId>,
     /// Whether a replica on this node refuses writes for lack of space.
     pub is_disk_full: bool,
+    /// The reason why this node does not trust its clock.
+    pub clock: Option<String>,
+    /// The replicas on this node whose files were damaged.
+    pub damage: Vec<PeerDamage>,
 }
 
 impl Health {
@@ -164,7 +170,9 @@ impl Health {
         Self {
             me: route.me,
             awaited: Vec::new(),
+            clock: control.clock().warning(),
             is_disk_full: route.local.replicas().iter().any(Replica::is_full),
+            damage: damage::reports(&route.local),
             unreachable: members.map(|(id, _)| id).filter(is_unreachable).collect(),
             groups: [GroupId::CONTROL]
                 .into_iter()
@@ -193,6 +201,7 @@ impl Health {
     #[must_use]
     pub fn is_ready(&self) -> bool {
         self.awaited.is_empty()
+            && !self.damage.iter().any(|damage| damage.is_outage)
             && self
                 .groups
                 .iter()
@@ -252,7 +261,8 @@ impl Health {
                 Outage::NoLeader => format!("{me} has no contact with a leader of {groups}"),
             }
         };
-        affected.into_iter().map(describe).collect()
+        let outages = affected.into_iter().map(describe);
+        outages.chain(damage::texts(&self.damage, true)).collect()
     }
 
     /// The conditions that need attention although requests succeed, one sentence each.
@@ -294,6 +304,8 @@ impl Health {
             .chain(degraded)
             .chain(awaited)
             .chain(full)
+            .chain(self.clock.clone())
+            .chain(damage::texts(&self.damage, false))
             .collect()
     }
 

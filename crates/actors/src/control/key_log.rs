@@ -25,6 +25,12 @@ impl KeyLog {
         self.0.watch()
     }
 
+    /// The time for a change. A new key removes those that had ended long before that time.
+    #[must_use]
+    pub fn change_time_ms(&self) -> i64 {
+        self.0.clock().cautious_us() / 1_000
+    }
+
     /// Returns the keys with every change that was committed before this call.
     ///
     /// # Errors

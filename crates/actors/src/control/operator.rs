@@ -13,14 +13,14 @@ use prost::Message as _;
 use watershed_cluster::{GroupError, Node, Outcome, next_step, release_name};
 use watershed_schema::proto::control_command::Command;
 use watershed_schema::proto::{
-    DescribeClusterResponse, NodeState, NodeStatus, PeerTransfer, PeerVoters, ReplicaStatus,
-    SetNodeState,
+    DescribeClusterResponse, NodeState, NodeStatus, PeerDamage, PeerTransfer, PeerVoters,
+    ReplicaStatus, SetNodeState,
 };
 use watershed_schema::{GroupId, NodeId, TenantId};
 use watershed_supervision::boxed;
 
 use crate::control::ControlHandle;
-use crate::control::health::{GroupHealth, Health, group_names};
+use crate::control::health::{GroupHealth, Health, damage, group_names};
 use crate::control::shards::Shards;
 use crate::control::status::seen;
 use crate::control::{members, status};
@@ -41,6 +41,8 @@ pub struct Reports {
     pub replicas: Vec<ReplicaStatus>,
     /// The events of the busiest tenants in the last minute.
     pub rates: BTreeMap<TenantId, u64>,
+    /// The replicas whose files were damaged.
+    pub damage: Vec<PeerDamage>,
 }
 
 /// Cheap to clone.
@@ -91,6 +93,7 @@ impl Operator {
         let mut all = Reports::default();
         for report in [status::report(&route.local)].into_iter().chain(reported) {
             all.replicas.extend(report.replicas);
+            all.damage.extend(report.damage);
             for rate in report.rates {
                 if let Ok(tenant) = TenantId::new(&rate.tenant) {
                     *all.rates.entry(tenant).or_default() += rate.events;
@@ -103,8 +106,14 @@ impl Operator {
     /// The nodes, replicas and problems of the cluster.
     #[boxed]
     pub async fn describe(&self) -> DescribeClusterResponse {
-        let Reports { replicas, rates } = self.reports().await;
-        let (health, mut nodes) = (self.health(), self.nodes());
+        let Reports {
+            replicas,
+            rates,
+            damage,
+        } = self.reports().await;
+        let (mut health, mut nodes) = (self.health(), self.nodes());
+        let repair = damage::next_step(&damage);
+        health.damage = damage;
         // A node that went back to release 0.1.0 does not announce that.
         for node in &mut nodes {
             if let Some(report) = status::of_control(&replicas, NodeId(node.node)) {
@@ -114,7 +123,9 @@ impl Operator {
         DescribeClusterResponse {
             cluster_id: health.view.cluster_id.clone(),
             minimum_version: release_name(&health.view.minimum.version).to_owned(),
-            next_step: self.next_step(&replicas).unwrap_or_default(),
+            next_step: repair
+                .or_else(|| self.next_step(&replicas))
+                .unwrap_or_default(),
             outages: health.outages(),
             warnings: [health.warnings(), health.failing_jobs(true)].concat(),
             shards: health.view.routing.shards().into(),
@@ -218,12 +229,8 @@ impl Operator {
     pub async fn resign(&self) {
         self.control.route().local.begin_stop();
         let hand_over = async |route: &Route| {
-            let Some(group) = route.group() else { return };
-            group.wake().await;
-            if let Some(to) = group.successor()
-                && let Err(error) = group.transfer_leader(to).await
-            {
-                tracing::debug!(group = %route.id, %to, %error, "leadership was not transferred");
+            if let Some(group) = route.group() {
+                group.hand_over().await;
             }
         };
         let mut transfers = vec![hand_over(self.control.route())];

@@ -1,4 +1,5 @@
 //! Opens the replicas that the control group gives to this node, and deletes those that it takes away.
+//! It also [replaces](super::healing) those that are damaged.
 //!
 //! It acts only after a read index of the control group: a starting node applies the log from its
 //! beginning, where every shard is on the founder. A shard is bootstrapped only before it is in use, or
@@ -15,27 +16,30 @@ use watershed_schema::ShardId;
 use crate::StartError;
 use crate::common::tick::Tick;
 use crate::control::ControlHandle;
+use crate::control::healing::Healer;
 use crate::shard::opening::Opening;
 
 /// Keeps this node's replicas as the control group wants them.
 pub(crate) struct ReplicaManager {
     pub(crate) opening: Opening,
     pub(crate) control: ControlHandle,
+    healer: Healer,
     /// The cluster as it was when nothing was left to do: the same one needs no second look.
     settled: Option<Arc<ControlView>>,
 }
 
 impl ReplicaManager {
-    pub(crate) fn new(opening: Opening, control: ControlHandle) -> Self {
+    pub(crate) fn new(opening: Opening, control: ControlHandle, healer: Healer) -> Self {
         Self {
             opening,
             control,
+            healer,
             settled: None,
         }
     }
 
     /// Opens what is missing.
-    pub(crate) async fn open(&self) -> Result<(), StartError> {
+    pub(crate) async fn open(&mut self) -> Result<(), StartError> {
         let (view, me) = (self.control.view(), self.opening.me);
         if view.has_generations() {
             self.opening.pulse.allow_sleep();
@@ -49,9 +53,7 @@ impl ReplicaManager {
                 shard.0 >= view.routing.shards(),
                 |_| Ok(())
             );
-            self.opening
-                .shard(shard, &self.control.founders(shard))
-                .await?;
+            self.healer.open(shard).await?;
         }
         if view.minimum.revision >= watershed_cluster::HEADS_REVISION {
             for replica in self.opening.local.replicas() {
@@ -95,15 +97,23 @@ impl Tick for ReplicaManager {
     const EVERY: Duration = Duration::from_millis(50);
 
     async fn tick(&mut self) -> Result<(), ActorProcessingErr> {
+        if self.healer.look().await? {
+            self.settled = None;
+        }
         let view = self.control.view();
-        if self
-            .settled
-            .as_ref()
-            .is_some_and(|settled| Arc::ptr_eq(settled, &view))
+        if self.healer.is_pausing()
+            || self
+                .settled
+                .as_ref()
+                .is_some_and(|settled| Arc::ptr_eq(settled, &view))
         {
             return Ok(());
         }
-        self.open().await?;
+        match self.open().await {
+            // The node reports it, and goes on with its other shards.
+            Err(StartError::Unrepaired { .. }) => return Ok(()),
+            opened => opened?,
+        }
         self.close().await?;
         let is_done = self.surplus(&view).is_empty();
         self.settled = is_done.then_some(view);

@@ -13,6 +13,7 @@ pub(crate) fn report(local: &Local) -> PeerAnswer {
     PeerAnswer {
         replicas: replicas(local),
         rates: local.rates().report(),
+        damage: super::health::damage::reports(local),
         ..PeerAnswer::default()
     }
 }

@@ -17,6 +17,15 @@ impl Node {
         &self.inner.storage
     }
 
+    /// Checks that the files of its replicas are still in the data folder.
+    ///
+    /// # Errors
+    /// When one was deleted, moved or replaced.
+    pub fn check_files(&self) -> Result<(), watershed_hot::HotError> {
+        self.inner.control.replica().1.check_files()?;
+        (self.replicas().iter()).try_for_each(|replica| replica.store.check_files())
+    }
+
     /// Archives everything that is committed now and waits for the snapshot. `false`: it could not, now.
     #[boxed]
     pub async fn flush(&self) -> bool {

@@ -24,7 +24,7 @@ use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::sync::watch;
 use watershed_cluster::GroupError;
-use watershed_hot::ScanRequest;
+use watershed_hot::{HotError, ScanRequest};
 use watershed_schema::proto::peer_refusal::Reason;
 use watershed_schema::proto::{
     BatchHeader, DeadLetter, PeerAnswer, PeerPage, PeerPositions, PeerTail,
@@ -170,6 +170,7 @@ impl ShardHandle {
             && let Some(page) = replica
                 .unless_left_behind(replica.read(request.clone()))
                 .await
+            && !is_for_others(&replica, &page)
         {
             return page;
         }
@@ -191,6 +192,7 @@ impl ShardHandle {
             && let Some(heads) = replica
                 .unless_left_behind(replica.heads(request.clone()))
                 .await
+            && !is_for_others(&replica, &heads)
         {
             return heads;
         }
@@ -382,6 +384,12 @@ impl ShardHandle {
     async fn propose(&self, kind: EntryKind, payload: Vec<u8>) -> Result<bool, GroupError> {
         Ok(propose(&self.route, kind, Bytes::from(payload)).await? == ACCEPTED)
     }
+}
+
+/// Whether a read failed on a damaged file, and another replica can serve it.
+fn is_for_others<T>(replica: &Replica, read: &Result<T, ReadError>) -> bool {
+    let is_damage = |error: &HotError| matches!(error, HotError::Damaged(_) | HotError::Closed);
+    matches!(read, Err(ReadError::Hot(error)) if is_damage(error)) && !replica.is_alone()
 }
 
 fn of_read(error: RequestError) -> ReadError {

@@ -10,8 +10,9 @@ use watershed_usage::{Meter, MeterId};
 
 use crate::common::appending::Appending;
 use crate::common::rates::Rates;
+use crate::shard::damage::Damages;
 use crate::shard::replica::Replica;
-use crate::{Backlog, Budget};
+use crate::{Backlog, Budget, Clock};
 
 /// The open replicas and the budgets that they share. Cheap to clone.
 #[derive(Clone)]
@@ -24,6 +25,8 @@ struct Inner {
     rates: Rates,
     appending: Appending,
     meter: Meter,
+    clock: Clock,
+    damages: Damages,
     open: RwLock<Open>,
 }
 
@@ -43,6 +46,8 @@ impl Local {
             rates: Rates::new(),
             appending: Appending::default(),
             meter: Meter::new(MeterId::drawn(uuid::Uuid::now_v7().as_u64_pair().1)),
+            clock: Clock::default(),
+            damages: Damages::default(),
             open: RwLock::default(),
         }))
     }
@@ -69,6 +74,14 @@ impl Local {
 
     pub(crate) fn meter(&self) -> &Meter {
         &self.0.meter
+    }
+
+    pub(crate) fn clock(&self) -> &Clock {
+        &self.0.clock
+    }
+
+    pub(crate) fn damages(&self) -> &Damages {
+        &self.0.damages
     }
 
     pub(crate) fn begin_stop(&self) {

@@ -12,9 +12,12 @@ use watershed_cluster::{
 use watershed_hot::Store;
 use watershed_schema::{GroupId, NodeId, ShardId};
 
+use crate::shard::damage::Stage;
 use crate::shard::local::Local;
 use crate::shard::raft_store::{Disk, GroupStore};
 use crate::shard::replica::{Parts, Replica, actor, machine};
+use crate::shard::salvage::{as_damage, damage_of};
+use crate::shard::seed::{control_file, shard_file, unreadable};
 use crate::{Peers, StartError, Storage};
 
 /// Where replicas are opened, and for whom. Cheap to clone.
@@ -31,22 +34,53 @@ pub(crate) struct Opening {
 }
 
 impl Opening {
-    fn file(&self, id: ShardId) -> PathBuf {
-        crate::shard::seed::shard_file(&self.data_dir, id)
+    /// The file of a group's replica.
+    pub(crate) fn file(&self, id: GroupId) -> PathBuf {
+        id.shard().map_or_else(
+            || control_file(&self.data_dir),
+            |shard| shard_file(&self.data_dir, shard),
+        )
+    }
+
+    /// A deletion that is scrubbed from the shard also ends the damaged files that may have its events:
+    /// the shard's, and the control log's, whose states of alerts quote events.
+    fn store(&self, shard: ShardId) -> Result<Store, StartError> {
+        let (file, settings) = (self.file(GroupId::of_shard(shard)), self.storage.settings());
+        let store =
+            Store::open(&file, watershed_hot::Options::default()).map_err(
+                |error| match as_damage(error, &file, settings.adopt_lake) {
+                    Ok(damage) => StartError::Damaged(damage),
+                    Err(error) => StartError::Shard {
+                        shard,
+                        reason: unreadable(&file, &error, settings.is_member),
+                    },
+                },
+            )?;
+        let files = [file, self.file(GroupId::CONTROL)];
+        store.on_scrub(move || {
+            files
+                .iter()
+                .try_for_each(|file| watershed_hot::remove_kept(file))
+        });
+        Ok(store)
+    }
+
+    /// Closes the file of a replica that did not open, and checks whether damage is the cause.
+    async fn failure(&self, shard: ShardId, store: Store, error: GroupError) -> StartError {
+        self.local.close_replica(shard);
+        let file = self.file(GroupId::of_shard(shard));
+        blocking(move || {
+            let damage = damage_of(&store, &file);
+            store.close();
+            let reason = format!("{}: {error}", file.display());
+            damage.map_or(StartError::Shard { shard, reason }, StartError::Damaged)
+        })
+        .await
     }
 
     /// Opens a shard's file, joins its Raft group and starts its actor.
     pub(crate) async fn shard(&self, id: ShardId, founders: &[NodeId]) -> Result<(), StartError> {
-        let failed = |reason: String| StartError::Shard {
-            shard: id,
-            reason: format!(
-                "{}: {reason}; {}",
-                self.file(id).display(),
-                crate::shard::seed::DAMAGED_SHARD_ADVICE
-            ),
-        };
-        let store = Store::open(&self.file(id), watershed_hot::Options::default())
-            .map_err(|error| failed(error.to_string()))?;
+        let store = self.store(id)?;
         let (disk, committed) = (
             Disk::new(store.clone()),
             Arc::new(machine::Committed::new(self.local.backlog().clone())),
@@ -55,10 +89,13 @@ impl Opening {
             committed: Arc::clone(&committed),
             store: store.clone(),
         });
-        let group = self
+        let group = match self
             .group(GroupId::of_shard(id), &disk, state, founders)
             .await
-            .map_err(|error| failed(error.to_string()))?;
+        {
+            Ok(group) => group,
+            Err(error) => return Err(self.failure(id, store, error).await),
+        };
         let backlog = self.local.backlog().clone();
         let limits = (self.storage.clone(), Arc::clone(&disk), backlog.clone());
         let accepts_writes = Box::new(move || {
@@ -95,24 +132,19 @@ impl Opening {
         Ok(())
     }
 
-    /// Ends a replica and deletes its file: its events are elsewhere.
-    pub(crate) async fn drop_shard(&self, id: ShardId) -> std::io::Result<()> {
-        let Some(replica) = self.local.close_replica(id) else {
-            return Ok(());
-        };
-        replica.stop().await;
-        drop(replica);
-        let file = self.file(id);
-        // The main file last: what is left of a crash in between is deleted at the next try.
-        for beside in ["-wal", "-shm", ""] {
-            let path = PathBuf::from(format!("{}{beside}", file.display()));
-            if let Err(error) = std::fs::remove_file(&path)
-                && error.kind() != std::io::ErrorKind::NotFound
-            {
-                return Err(error);
-            }
+    /// Ends a replica and closes its file.
+    pub(crate) async fn close_shard(&self, id: ShardId) {
+        if let Some(replica) = self.local.close_replica(id) {
+            replica.stop().await;
+            blocking(move || replica.store.close()).await;
         }
-        Ok(())
+    }
+
+    /// Ends a replica and deletes its files: its events are elsewhere.
+    pub(crate) async fn drop_shard(&self, id: ShardId) -> std::io::Result<()> {
+        self.close_shard(id).await;
+        self.local.damages().forget(GroupId::of_shard(id));
+        watershed_hot::remove(&self.file(GroupId::of_shard(id)))
     }
 
     /// Opens this node's replica of a group and lets others find it.
@@ -136,6 +168,11 @@ impl Opening {
         })
         .await?;
         self.local.open_group(id, group.clone());
+        if let Some(finding) = group.damage() {
+            self.local.damages().found(id, &finding);
+            self.local.damages().advance(id, Stage::Copying);
+            return Ok(group);
+        }
         // A founder that others have joined since waits for an election like them.
         if founders.contains(&self.me)
             && group.status().voters.iter().all(|voter| *voter == self.me)
@@ -143,6 +180,16 @@ impl Opening {
             group.bootstrap(founders).await?;
         }
         Ok(group)
+    }
+}
+
+/// Runs work on files on a blocking thread. Its panic is the caller's.
+pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(done) => done,
+        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+        // The runtime is shutting down, and drops the caller too.
+        Err(_cancelled) => std::future::pending().await,
     }
 }
 

@@ -2,7 +2,8 @@
 //!
 //! For each group, recovery takes the log that would win an election and makes one node its only
 //! voter. A log may be behind the lake. It is then moved up to the lake's watermark, because queries
-//! would skip new events with lower numbers.
+//! would skip new events with lower numbers. A damaged log of a shard is used if more of its events
+//! can be read than any whole one has.
 
 mod shard;
 
@@ -25,6 +26,7 @@ use watershed_supervision::boxed;
 pub use shard::ShardPlan;
 
 use crate::shard::raft_store::{Disk, GroupStore};
+use crate::shard::salvage::verify_log;
 use crate::shard::seed::{control_file, shard_file};
 
 /// A stored control log, including entries that may not be committed.
@@ -53,13 +55,8 @@ impl StoredControl {
     }
 }
 
-/// Checks the checksums of a log's entries and of its snapshot, without changing the file.
-///
-/// # Errors
-/// When the file is damaged.
-pub fn verify_log(file: &Path) -> io::Result<()> {
-    watershed_hot::verify(file).map_err(io::Error::other)?;
-    snapshot_state(file).map(drop)
+fn is_damaged(file: &Path) -> bool {
+    matches!(verify_log(file), Err(HotError::Damaged(_)))
 }
 
 fn snapshot_state(file: &Path) -> io::Result<Option<bytes::Bytes>> {
@@ -120,10 +117,12 @@ impl Plan {
     pub fn new(survivors: &[Survivor], lake: &Watermarks) -> io::Result<Self> {
         let logs = survivors
             .iter()
+            .filter(|survivor| !is_damaged(&control_file(&survivor.folder)))
             .map(|survivor| Ok((survivor, StoredControl::read(&survivor.folder)?)))
             .collect::<io::Result<_>>()?;
-        let newest = Newest::of(logs, |log| &log.end)
-            .ok_or_else(|| io::Error::other("none of the folders has a control log"))?;
+        let newest = Newest::of(logs, |log| &log.end).ok_or_else(|| {
+            io::Error::other("none of the folders has a control log that is not damaged")
+        })?;
         let (target, view) = (survivors[0].clone(), &newest.log.view);
         if view
             .nodes
@@ -266,6 +265,7 @@ fn rename_log(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 fn set_aside(file: &Path) -> io::Result<()> {
+    watershed_hot::forget_end(file)?;
     rename_log(file, &with_suffix(file, ".before-recovery"))
 }
 

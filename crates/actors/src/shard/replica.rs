@@ -87,14 +87,6 @@ impl Replica {
         self.disk.is_full() || self.storage.space().is_low()
     }
 
-    /// Checks that its files are still in the data folder.
-    ///
-    /// # Errors
-    /// When one was deleted, moved or replaced.
-    pub fn check_files(&self) -> Result<(), watershed_hot::HotError> {
-        self.store.check_files()
-    }
-
     /// Bytes of its files.
     #[must_use]
     pub fn hot_bytes(&self) -> u64 {
@@ -138,6 +130,13 @@ impl Replica {
     #[must_use]
     pub fn dead_letters(&self) -> Arc<Vec<proto::DeadLetter>> {
         Arc::clone(&self.committed.state().dead_letters)
+    }
+
+    /// The first range of events that were given up and that ends after `seq`.
+    pub(crate) fn lost_after(&self, seq: Seq) -> Option<std::ops::Range<Seq>> {
+        let state = self.committed.state();
+        let range = state.lost.iter().find(|one| one.to_seq_exclusive > seq.0)?;
+        Some(Seq(range.from_seq_inclusive)..Seq(range.to_seq_exclusive))
     }
 
     /// The last deletion that is applied here.
@@ -220,14 +219,14 @@ impl Replica {
         }
     }
 
-    /// Whether it has caught up once: only then is it made a voter.
+    /// Whether it has caught up once with its present file: only then is it made a voter.
     pub(crate) fn is_voter(&self) -> bool {
-        self.group.votes()
+        self.group.votes() && self.group.damage().is_none()
     }
 
-    /// Whether there is no other.
+    /// Whether there is no other. One that is being copied does not know yet.
     pub(crate) fn is_alone(&self) -> bool {
-        self.group.status().voters.iter().eq([&self.me])
+        self.group.damage().is_none() && self.group.status().voters.iter().eq([&self.me])
     }
 
     /// Why this node does not do what a leader does.

@@ -1,4 +1,4 @@
-//! Creates the files of a single node from a given state: for a restore, and in place of a lost shard file.
+//! Creates the files of a single node from a given state: for a restore, and in place of a lost or damaged one.
 
 use std::path::{Path, PathBuf};
 use std::sync::mpsc;
@@ -7,17 +7,28 @@ use bytes::Bytes;
 use prost::Message as _;
 use watershed_cluster::Seed;
 pub use watershed_cluster::check_minimum;
-use watershed_hot::{Base, Done, HotError, Options, Store};
+use watershed_hot::{Base, Done, End, HotError, Options, Store};
 use watershed_schema::proto::{
     ControlState, DeadLetter, LogAppend, RecentIds, SealedBatch, ShardSnapshot, Staged,
 };
-use watershed_schema::{EntryKind, LogRecord, Lsn, NodeId, Seq, ShardId};
+use watershed_schema::{EntryKind, LogRecord, Lsn, NodeId, Seq, ShardId, Term};
 
 use crate::shard::raft_store::SAVED_IDS;
 
-/// The instruction for a shard file that cannot be read.
-pub const DAMAGED_SHARD_ADVICE: &str = "if the file is damaged, move it away and start again: a cluster copies the shard from \
-     another replica, a single node continues after the lake's last event and loses the shard's unarchived events";
+/// The message for a log that cannot be opened, although no damage was found in it.
+#[must_use]
+pub fn unreadable(file: &Path, error: &HotError, is_member: bool) -> String {
+    let advice = match error {
+        HotError::Foreign(_) if is_member => {
+            "; use the release that wrote it, or if it is damaged, replace this node by one with an empty data folder"
+        }
+        HotError::Foreign(_) => {
+            "; use the release that wrote it, or if it is damaged, start once with `--set adopt_lake=true`"
+        }
+        _ => "",
+    };
+    format!("{}: {error}{advice}", file.display())
+}
 
 /// The file of a shard's replica in the `shards` folder.
 #[must_use]
@@ -35,6 +46,7 @@ pub fn control_file(folder: &Path) -> PathBuf {
 pub struct SeededLog {
     store: Store,
     last: Lsn,
+    term: Term,
 }
 
 impl SeededLog {
@@ -63,27 +75,26 @@ impl SeededLog {
         dead_letters: Vec<DeadLetter>,
         ids: Option<RecentIds>,
     ) -> Result<Self, HotError> {
-        let gap = (archived < next_seq).then(|| Staged {
-            from_seq_inclusive: archived.0,
-            to_seq_exclusive: next_seq.0,
-            ..Staged::default()
-        });
-        let state = ShardSnapshot {
-            tail_seq: next_seq.0,
-            archived_seq: archived.0,
-            staged_seq: next_seq.0,
-            staged: gap.into_iter().collect(),
-            dead_letters,
-            ids,
-            erased: None,
-            lake_change: None,
-            horizon: None,
-            expired_seq: expired.0,
-        };
+        let state = shard_state(archived, expired, next_seq, dead_letters, ids);
         Self::create(
             file,
             Seed::new(node, next_seq, state.encode_to_vec().into()),
         )
+    }
+
+    /// Creates a log that continues the entries and terms of one that ended at `end`.
+    pub(crate) fn continued(
+        file: &Path,
+        node: NodeId,
+        end: End,
+        state: Bytes,
+    ) -> Result<Self, HotError> {
+        let (lsn, term) = (end.next_lsn.max(Lsn(1)), end.term.max(Term(1)));
+        Self::create(file, Seed::at(lsn, term, node, end.next_seq, state))
+    }
+
+    pub(crate) fn close(self) {
+        self.store.close();
     }
 
     fn create(file: &Path, seed: Seed) -> Result<Self, HotError> {
@@ -96,6 +107,7 @@ impl SeededLog {
         Ok(Self {
             store,
             last: base.lsn,
+            term: seed.term,
         })
     }
 
@@ -104,12 +116,19 @@ impl SeededLog {
     /// # Errors
     /// When the file cannot be written.
     pub fn append(&mut self, batches: Vec<SealedBatch>) -> Result<(), HotError> {
+        self.add(
+            EntryKind::Append,
+            LogAppend { batches }.encode_to_vec().into(),
+        )
+    }
+
+    pub(crate) fn add(&mut self, kind: EntryKind, payload: Bytes) -> Result<(), HotError> {
         self.last = Lsn(self.last.0 + 1);
         let record = LogRecord {
             lsn: self.last,
-            term: Seed::TERM,
-            kind: EntryKind::Append,
-            payload: LogAppend { batches }.encode_to_vec().into(),
+            term: self.term,
+            kind,
+            payload,
         };
         durable(|done| self.store.append(vec![record], done))
     }
@@ -123,7 +142,32 @@ impl SeededLog {
     }
 }
 
-fn durable(write: impl FnOnce(Done)) -> Result<(), HotError> {
+/// The state of a shard that continues at `next_seq`; see [`SeededLog::shard`].
+pub(crate) fn shard_state(
+    archived: Seq,
+    expired: Seq,
+    next_seq: Seq,
+    dead_letters: Vec<DeadLetter>,
+    ids: Option<RecentIds>,
+) -> ShardSnapshot {
+    let gap = (archived < next_seq).then(|| Staged {
+        from_seq_inclusive: archived.0,
+        to_seq_exclusive: next_seq.0,
+        ..Staged::default()
+    });
+    ShardSnapshot {
+        tail_seq: next_seq.0,
+        archived_seq: archived.0,
+        staged_seq: next_seq.0,
+        staged: gap.into_iter().collect(),
+        dead_letters,
+        ids,
+        expired_seq: expired.0,
+        ..ShardSnapshot::default()
+    }
+}
+
+pub(crate) fn durable(write: impl FnOnce(Done)) -> Result<(), HotError> {
     let (sender, receiver) = mpsc::sync_channel(1);
     write(Box::new(move |result| drop(sender.send(result))));
     receiver.recv().map_err(|_gone| HotError::Closed)?

@@ -7,6 +7,8 @@ use anyhow::Context as _;
 use watershed_policy::{DEFAULTS, KIND, NAME, Stored};
 use watershed_schema::proto::{ControlState, Object, TenantObjects};
 
+use crate::manifest::time_of;
+
 /// The objects by their tenant, which for the defaults is that of [`DEFAULTS`].
 fn policies(state: &ControlState) -> anyhow::Result<BTreeMap<String, Stored>> {
     let mut policies = BTreeMap::new();
@@ -34,13 +36,6 @@ fn millis(time: SystemTime) -> i64 {
     since.as_millis().try_into().unwrap_or(i64::MAX)
 }
 
-/// The time in an id such as `20261224T230500.123Z`.
-fn time_of(id: &str) -> Option<SystemTime> {
-    let parts = [0..4, 4..6, 6..11, 11..13, 13..id.len()].map(|range| id.get(range));
-    let [year, month, day_hour, minute, rest] = parts.map(Option::unwrap_or_default);
-    humantime::parse_rfc3339(&format!("{year}-{month}-{day_hour}:{minute}:{rest}")).ok()
-}
-
 /// Holds the retention that applied at the time of the backup, and that of the `lost` cluster whose
 /// lake is kept. Returns a warning for each policy that waits.
 pub(super) fn hold(
@@ -53,6 +48,8 @@ pub(super) fn hold(
         millis(SystemTime::now()),
         time_of(backup_id).map_or(0, millis),
     );
+    // An id from the future does not show which waits had ended.
+    let backup_ms = if backup_ms > now_ms { 0 } else { backup_ms };
     let mut tenants = BTreeSet::from_iter(restored.keys().map(String::as_str));
     tenants.extend(lost.iter().flatten().map(|(tenant, _)| tenant.as_str()));
     tenants.remove(DEFAULTS.0);

@@ -4,7 +4,7 @@ use std::num::NonZeroUsize;
 
 use bytesize::ByteSize;
 use clap::Args;
-use watershed_backup::{self as backup, BackupOptions, RestoreOptions, Summary};
+use watershed_backup::{self as backup, BackupOptions, RestoreOptions, RestoredFiles, Summary};
 
 use super::settings;
 use crate::Target;
@@ -21,6 +21,7 @@ pub(crate) const RESTORE_EXAMPLES: &str = "Examples:
   watershed restore /mnt/backups/watershed --data-dir /var/lib/watershed
   watershed restore s3://backups/watershed --list
   watershed restore s3://backups/watershed --config watershed.toml --keep-lake
+  watershed restore s3://backups/watershed --config watershed.toml --files
   watershed restore --from-lake --set lake.warehouse=s3://my-bucket/watershed
 
 For a cluster, restore one node; the others join it with empty data folders.";
@@ -66,6 +67,9 @@ pub(crate) struct RestoreFlags {
     /// Keep the configured lake, which survived, with the events archived since the backup.
     #[arg(long)]
     keep_lake: bool,
+    /// Only replace the data files of the configured lake that are missing or damaged. Nodes can keep running.
+    #[arg(long, conflicts_with_all = ["from_lake", "list", "backup", "keep_lake"])]
+    files: bool,
     /// Print the result as JSON.
     #[arg(long)]
     json: bool,
@@ -130,6 +134,9 @@ pub(crate) async fn restore(flags: RestoreFlags) -> Result<(), Failure> {
         );
         return print_restored(&text, &data_dir, restored.shards);
     };
+    if flags.files {
+        return restore_files(backup::restore_files(&config, source).await?, flags.json);
+    }
     if flags.list {
         let backups = Box::pin(backup::list(&config, source)).await?;
         if flags.json {
@@ -160,6 +167,25 @@ pub(crate) async fn restore(flags: RestoreFlags) -> Result<(), Failure> {
         &data_dir,
         restored.backup.shards,
     )
+}
+
+fn restore_files(restored: RestoredFiles, is_json: bool) -> Result<(), Failure> {
+    if is_json {
+        print_json(&restored)?;
+    } else {
+        for file in &restored.replaced {
+            out::data(&format!("replaced {file}\n"))?;
+        }
+        out::print_note(&format!("checked {} data files", restored.files_checked));
+    }
+    match restored.not_in_backup.as_slice() {
+        [] => Ok(()),
+        files => Err(anyhow::anyhow!(
+            "no backup there has a good copy of {}: start once with the setting adopt_lake=true to repair the table",
+            files.join(", ")
+        )
+        .into()),
+    }
 }
 
 fn print_restored(what: &str, data_dir: &std::path::Path, shards: usize) -> Result<(), Failure> {

@@ -4,6 +4,8 @@ mod node;
 mod recover;
 mod table;
 
+use std::time::SystemTime;
+
 use clap::{Args, Subcommand};
 
 use crate::Target;
@@ -79,6 +81,11 @@ enum Command {
         #[command(flatten)]
         target: Target,
     },
+    /// Confirm that the clock is right after it has jumped ahead, also of a single node. Retention then continues.
+    ConfirmTime {
+        #[command(flatten)]
+        target: Target,
+    },
     /// Hand the leadership of a shard to one of its voters.
     TransferLeader {
         #[command(flatten)]
@@ -138,6 +145,13 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
                 Some(now.next_step.clone()).filter(|step| !step.is_empty())
             })
             .await
+        }
+        Command::ConfirmTime { target } => {
+            let (cluster, now) = (target.connect().await?.cluster(), SystemTime::now());
+            cluster.confirm_time(now).await?;
+            let now = humantime::format_rfc3339_seconds(now);
+            out::print_note(&format!("confirmed that it is {now}"));
+            Ok(())
         }
         Command::TransferLeader { target, shard, to } => Ok(target
             .connect()

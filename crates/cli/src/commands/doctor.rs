@@ -8,7 +8,7 @@ use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use watershed_node::{check_access, check_peering};
-use watershed_storage::{Severity, check_storage};
+use watershed_storage::{Severity, check_clock, check_storage};
 
 use super::settings::Flags;
 use crate::out::{self, Failure};
@@ -29,24 +29,22 @@ enum Finding {
 
 pub(crate) async fn run(flags: &Flags) -> Result<(), Failure> {
     let config = flags.load()?;
+    let storage = check_storage(&flags.load_storage()?).await;
     let findings = [
         disk(&config.data_dir),
-        clock(),
+        // After the storage, whose responses have the time of the bucket.
+        clock(&config.data_dir),
         port("grpc_addr", config.grpc_addr),
         port("http_addr", config.http_addr),
     ];
     let mut failed = 0;
-    let storage = check_storage(&flags.load_storage()?)
-        .await
-        .into_iter()
-        .map(of_storage);
     let access = match check_access(&config) {
         Ok(warnings) => warnings.into_iter().map(Finding::Warn).collect(),
         Err(error) => vec![Finding::Fail(format!("{error:#}"))],
     };
     for finding in findings
         .into_iter()
-        .chain(storage)
+        .chain(storage.into_iter().map(of_storage))
         .chain((!config.join.is_empty()).then(|| port("cluster_addr", config.cluster_addr)))
         .chain(
             check_peering(&config)
@@ -95,7 +93,7 @@ fn disk(folder: &Path) -> Finding {
     }
 }
 
-fn clock() -> Finding {
+fn clock(folder: &Path) -> Finding {
     let seconds = SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .map_or(0, |now| now.as_secs());
@@ -104,10 +102,11 @@ fn clock() -> Finding {
             "clock: says {seconds} seconds since 1970, which is long ago"
         ));
     }
-    Finding::Ok(format!(
-        "clock: {}",
-        humantime::format_rfc3339_seconds(SystemTime::now())
-    ))
+    let now = humantime::format_rfc3339_seconds(SystemTime::now());
+    match check_clock(folder) {
+        Some(doubt) => Finding::Warn(format!("clock: {now}: {doubt}")),
+        None => Finding::Ok(format!("clock: {now}")),
+    }
 }
 
 fn port(key: &str, address: SocketAddr) -> Finding {

@@ -30,6 +30,8 @@ pub struct Control(Arc<Mutex<Inner>>);
 #[derive(Debug, Default)]
 struct Inner {
     view: watch::Sender<Arc<ControlView>>,
+    /// While a new log is applied from its start: the state, which is older than the published one.
+    rewound: Option<Arc<ControlView>>,
     /// The last command that was applied.
     applied: Option<Lsn>,
     /// The state for the next snapshot, and its position.
@@ -66,6 +68,28 @@ impl Control {
         self.0.lock().view.subscribe()
     }
 
+    /// Starts again, for a log that is copied from its start. [`Self::watch`] keeps the present state
+    /// until [`Self::publish`]: an earlier one may lack keys, or have revoked ones.
+    pub fn rewind(&self) {
+        let mut inner = self.0.lock();
+        (inner.rewound, inner.applied) = (Some(Arc::default()), None);
+        inner.log = Log::default();
+    }
+
+    /// Whether [`Self::watch`] waits for [`Self::publish`].
+    #[must_use]
+    pub fn is_rewound(&self) -> bool {
+        self.0.lock().rewound.is_some()
+    }
+
+    /// Ends a [`Self::rewind`].
+    pub fn publish(&self) {
+        let mut inner = self.0.lock();
+        if let Some(view) = inner.rewound.take() {
+            inner.view.send_replace(view);
+        }
+    }
+
     /// The reason why this release could not apply the log, if it could not.
     #[must_use]
     pub fn failure(&self) -> Option<String> {
@@ -91,7 +115,10 @@ impl Control {
     #[must_use]
     pub fn checkpoint(&self) -> Option<Lsn> {
         let mut inner = self.0.lock();
-        let (view, log) = (Arc::clone(&inner.view.borrow()), &inner.log);
+        if inner.rewound.is_some() {
+            return None;
+        }
+        let (view, log) = (inner.state(), &inner.log);
         let is_long =
             log.is_expired || log.commands >= LOG_COMMANDS_MAX || log.bytes >= LOG_BYTES_MAX;
         let is_due = view.minimum.revision > log.revision || view.minimum.revision > 0 && is_long;
@@ -111,18 +138,29 @@ impl Control {
 }
 
 impl Inner {
+    fn state(&self) -> Arc<ControlView> {
+        (self.rewound.clone()).unwrap_or_else(|| Arc::clone(&self.view.borrow()))
+    }
+
+    fn set_state(&mut self, view: ControlView) {
+        match &mut self.rewound {
+            Some(rewound) => *rewound = Arc::new(view),
+            None => drop(self.view.send_replace(Arc::new(view))),
+        }
+    }
+
     fn apply(&mut self, lsn: Lsn, kind: EntryKind, payload: &Bytes) -> io::Result<Bytes> {
         let command = known_command(kind, payload).ok_or_else(|| {
             io::Error::other(format!(
                 "entry {lsn} of the control log has a command that release {RELEASE} does not know: upgrade this node"
             ))
         })?;
-        let mut view = ControlView::clone(&self.view.borrow());
+        let mut view = ControlView::clone(&self.state());
         self.log.has_old_values |=
             matches!(&command, Command::ObjectChange(change) if change.expected_version > 0);
         let outcome = view.apply(command);
         check_minimum(&view.minimum)?;
-        self.view.send_replace(Arc::new(view));
+        self.set_state(view);
         self.applied = Some(lsn);
         self.log.commands += 1;
         self.log.bytes += payload.len();
@@ -133,7 +171,7 @@ impl Inner {
         let view = ControlView::from_proto(ControlState::decode(snapshot)?);
         check_minimum(&view.minimum)?;
         (self.applied, self.log) = (None, Log::after(&view));
-        self.view.send_replace(Arc::new(view));
+        self.set_state(view);
         Ok(())
     }
 }
@@ -156,7 +194,7 @@ impl StateMachine for Control {
         let inner = self.0.lock();
         let view = match &inner.checkpoint {
             Some((lsn, view)) if *lsn == at => Arc::clone(view),
-            _ if inner.applied <= Some(at) => Arc::clone(&inner.view.borrow()),
+            _ if inner.applied <= Some(at) => inner.state(),
             _ => return Err(io::Error::other(format!("entry {at} has no checkpoint"))),
         };
         drop(inner);

@@ -85,6 +85,14 @@ impl Log {
             return Ok(cut(fresh, bytes_max));
         }
         let records = self.store.records(Lsn(from), Lsn(on_disk), bytes_max)?;
+        if let Some([before, _]) =
+            (records.windows(2)).find(|pair| pair[0].lsn.0 + 1 != pair[1].lsn.0)
+        {
+            let lsn = before.lsn;
+            return Err(io::Error::other(format!(
+                "the entry after {lsn} is not in the log"
+            )));
+        }
         let whole = records.last().is_none_or(|last| last.lsn.0 + 1 == on_disk);
         let older = records.into_iter().map(to_entry);
         let entries: io::Result<Vec<LogEntry>> = older

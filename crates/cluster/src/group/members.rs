@@ -222,6 +222,17 @@ impl Group {
         named.unwrap_or(Err(GroupError::NoLeader(TRANSFER_DEADLINE)))
     }
 
+    /// Hands leadership to the best successor, if this replica leads and there is one.
+    #[boxed]
+    pub async fn hand_over(&self) {
+        self.wake().await;
+        if let Some(to) = self.successor()
+            && let Err(error) = self.transfer_leader(to).await
+        {
+            tracing::debug!(group = %self.heart.group, %to, %error, "leadership was not transferred");
+        }
+    }
+
     async fn name_successor(&self, to: NodeId, term: Term) -> Result<(), GroupError> {
         loop {
             self.heart.sleep.note_activity();

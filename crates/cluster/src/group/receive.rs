@@ -167,6 +167,10 @@ impl Group {
 
     async fn receive_transfer(&self, body: &Bytes) -> Result<Bytes, GroupError> {
         let transfer: Transfer = wire::decode(body)?;
+        // Only a follower learns that it has caught up. The leader repeats its request.
+        if self.damage().is_some() {
+            return Err(GroupError::CatchingUp);
+        }
         let (from, last) = (
             wire::vote(transfer.from.as_ref())?,
             wire::position_of(transfer.last),

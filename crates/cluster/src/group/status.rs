@@ -216,6 +216,12 @@ impl Group {
         state.err().map(|error| error.to_string())
     }
 
+    /// The damage of the log that this one replaces, until the replica has caught up.
+    #[must_use]
+    pub fn damage(&self) -> Option<&str> {
+        self.catch_up.damage()
+    }
+
     /// Whether this replica has a vote, as far as it knows. One without may have been taken out, and then hears of no later
     /// leader.
     #[must_use]

@@ -3,6 +3,7 @@
 //! `source` restricts every scan to the tenant's rows.
 
 mod adapter;
+mod blame;
 pub(crate) mod buckets;
 pub(super) mod choose;
 pub mod conditions;

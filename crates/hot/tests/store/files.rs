@@ -22,14 +22,12 @@ fn a_flipped_bit_is_noticed() {
         .unwrap();
     drop(connection);
     let store = open(folder.path());
-    assert_eq!(
-        store.records(Lsn(1), Lsn(2), 1),
-        Err(HotError::Corrupt { lsn: Lsn(1) })
-    );
-    assert_eq!(
-        store.scan(&ScanRequest::from(Seq(1))),
-        Err(HotError::Corrupt { lsn: Lsn(1) })
-    );
+    let damage = HotError::Damaged(watershed_hot::Damage {
+        file: path,
+        reason: "the checksum of entry 1 is wrong".to_owned(),
+    });
+    assert_eq!(store.records(Lsn(1), Lsn(2), 1), Err(damage.clone()));
+    assert_eq!(store.scan(&ScanRequest::from(Seq(1))), Err(damage));
 }
 
 #[test]
@@ -52,18 +50,25 @@ fn small_append_writes_two_pages_also_in_a_released_file() {
 fn a_foreign_file_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("shard.db");
-    rusqlite::Connection::open(&path)
-        .unwrap()
-        .execute_batch("CREATE TABLE mine (x)")
-        .unwrap();
+    let refusal = |statements| {
+        let connection = rusqlite::Connection::open(&path).unwrap();
+        connection.execute_batch(statements).unwrap();
+        Store::open(&path, Options::default()).err().unwrap()
+    };
     assert!(matches!(
-        Store::open(&path, Options::default()),
-        Err(HotError::Foreign(_))
+        refusal("CREATE TABLE mine (x)"),
+        HotError::Damaged(_)
+    ));
+    let later = refusal("PRAGMA application_id = 0x57534844; PRAGMA user_version = 4");
+    assert!(matches!(later, HotError::Foreign(_)));
+    assert!(matches!(
+        refusal("PRAGMA user_version = 3"),
+        HotError::Damaged(_)
     ));
     std::fs::write(&path, [b'x'; 4096]).unwrap();
     assert!(matches!(
         Store::open(&path, Options::default()),
-        Err(HotError::Foreign(_))
+        Err(HotError::Damaged(_))
     ));
 }
 

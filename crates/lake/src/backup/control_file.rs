@@ -1,4 +1,4 @@
-//! The file with a copy of the control state, beside the owner file.
+//! The file with a copy of the control state, beside the owner file. Its content has a checksum.
 
 use std::time::SystemTime;
 
@@ -34,7 +34,7 @@ impl Pinned {
     /// When the storage fails or the file is too large.
     #[boxed]
     pub async fn read_control(&self) -> Result<Option<(Bytes, SystemTime)>, LakeError> {
-        self.read_side_file(NAME).await
+        self.read_unchecked(NAME).await
     }
 
     /// Replaces the control file atomically.
@@ -48,6 +48,6 @@ impl Pinned {
         if let Some(partial) = local_path(&format!("{path}#1")) {
             drop(std::fs::remove_file(partial));
         }
-        self.write_side_file(NAME, content).await
+        self.write_unchecked(NAME, content).await
     }
 }

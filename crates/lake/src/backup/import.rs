@@ -4,7 +4,6 @@
 //! spec may need a column that no longer exists. Their column bounds still allow pruning.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::sync::Arc;
 
 use iceberg::spec::{
     DataFile, DataFileBuilder, Manifest, NestedField, PrimitiveType, Schema, Struct,
@@ -17,7 +16,6 @@ use watershed_supervision::boxed;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Columns, NAME_MAPPING, inside_data};
-use crate::catalog::pinned::PinnedCatalog;
 use crate::statistics::SORT_ORDER_ID;
 use crate::table::WATERMARK;
 use crate::{EventTable, Lake, LakeError, Partitioning, Watermark};
@@ -156,11 +154,7 @@ impl Import {
             let marks = HashMap::from([(WATERMARK.to_owned(), self.watermark.clone())]);
             let append = transaction.fast_append().with_check_duplicate(false);
             let append = append.add_data_files(files).set_snapshot_properties(marks);
-            let catalog = PinnedCatalog {
-                inner: Arc::clone(&self.table.catalog),
-                table,
-                guard: None,
-            };
+            let catalog = self.table.appending(table)?;
             append.apply(transaction)?.commit(&catalog).await?;
         }
         Ok(())
@@ -210,12 +204,11 @@ impl Import {
     }
 
     async fn update(&self, updates: Vec<TableUpdate>) -> Result<(), LakeError> {
-        let uuid = self.table.load().await?.metadata().uuid();
+        let table = self.table.load().await?;
+        let uuid = table.metadata().uuid();
         let requirements = vec![TableRequirement::UuidMatch { uuid }];
         let catalog = self.table.updates()?;
-        Ok(catalog
-            .update(&self.table.ident, requirements, updates)
-            .await?)
+        Ok(catalog.update(&table, requirements, updates).await?)
     }
 }
 

@@ -122,10 +122,10 @@ impl Blocks {
         }
     }
 
-    /// Removes from memory the blocks of files whose entry's name is not `kept`.
-    pub(super) async fn retain(&self, kept: &BTreeSet<u64>) {
+    /// Removes from memory the blocks of files whose entry's name is not kept.
+    pub(super) async fn retain(&self, is_kept: impl Fn(u64) -> bool + Sync) {
         let keys = self.memory.keys();
-        for key in keys.iter().filter(|key| !kept.contains(&key.0.name)) {
+        for key in keys.iter().filter(|key| !is_kept(key.0.name)) {
             self.memory.invalidate(key).await;
         }
     }

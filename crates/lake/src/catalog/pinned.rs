@@ -4,25 +4,25 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use iceberg::spec::MAIN_BRANCH;
+use iceberg::TableUpdate;
+use iceberg::spec::TableMetadata;
 use iceberg::table::Table;
 use iceberg::{
     Catalog, Error, ErrorKind, Namespace, NamespaceIdent, Result, TableCommit, TableCreation,
     TableIdent,
 };
-use iceberg::{TableRequirement, TableUpdate};
 
-use super::refs::main_retention;
-use crate::Updates;
+use super::commits::{Commits, undated};
+use super::refs::{main_retention, unchanged};
 
 #[derive(Debug)]
 pub(crate) struct PinnedCatalog {
     pub(crate) inner: Arc<dyn Catalog>,
     pub(crate) table: Table,
     /// Set for transactions without a snapshot, to add the requirements that iceberg-rust omits for them,
-    /// and for a branch with settings, which it would drop.
+    /// for a branch with settings, which it would drop, and where it would date the commit wrongly.
     /// Such a commit returns the pinned table.
-    pub(crate) guard: Option<Arc<dyn Updates>>,
+    pub(crate) guard: Option<Commits>,
 }
 
 /// `chaos` takes the pin out on purpose, to see its checker find it.
@@ -44,7 +44,10 @@ impl Catalog for PinnedCatalog {
         if is_unpinned() {
             return self.inner.load_table(table).await;
         }
-        Ok(self.table.clone())
+        match undated(self.table.metadata())? {
+            Some(metadata) => with_metadata(&self.table, metadata),
+            None => Ok(self.table.clone()),
+        }
     }
     async fn update_table(&self, mut commit: TableCommit) -> Result<Table> {
         let result = match &self.guard {
@@ -59,9 +62,7 @@ impl Catalog for PinnedCatalog {
                         reference.retention = retention;
                     }
                 }
-                let result = guard
-                    .update(commit.identifier(), requirements, updates)
-                    .await;
+                let result = guard.update(&self.table, requirements, updates).await;
                 result.map(|()| self.table.clone())
             }
         };
@@ -124,17 +125,13 @@ impl Catalog for PinnedCatalog {
     }
 }
 
-/// Commit requirements: it is still the same table, and no snapshot was committed since it was loaded.
-pub(crate) fn unchanged(table: &Table) -> Vec<TableRequirement> {
-    let (uuid, snapshot_id) = (
-        table.metadata().uuid(),
-        table.metadata().current_snapshot_id(),
-    );
-    vec![
-        TableRequirement::UuidMatch { uuid },
-        TableRequirement::RefSnapshotIdMatch {
-            r#ref: MAIN_BRANCH.to_owned(),
-            snapshot_id,
-        },
-    ]
+/// The table with other metadata, to show to a transaction.
+pub(crate) fn with_metadata(table: &Table, metadata: TableMetadata) -> Result<Table> {
+    Table::builder()
+        .metadata(metadata)
+        .file_io(table.file_io().clone())
+        .identifier(table.identifier().clone())
+        .runtime(iceberg::Runtime::try_current()?)
+        .metadata_location(table.metadata_location_result()?)
+        .build()
 }

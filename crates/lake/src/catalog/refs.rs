@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use iceberg::TableRequirement;
 use iceberg::spec::{MAIN_BRANCH, SnapshotReference, SnapshotRetention, TableMetadata};
+use iceberg::table::Table;
 use serde::Deserialize;
 
 #[derive(Deserialize)]
@@ -26,4 +28,19 @@ pub(crate) fn main_retention(
         .remove(MAIN_BRANCH)
         .map(|main| main.retention);
     Ok(retention.filter(|set| *set != SnapshotRetention::branch(None, None, None)))
+}
+
+/// Commit requirements: it is still the same table, and no snapshot was committed since it was loaded.
+pub(crate) fn unchanged(table: &Table) -> Vec<TableRequirement> {
+    let (uuid, snapshot_id) = (
+        table.metadata().uuid(),
+        table.metadata().current_snapshot_id(),
+    );
+    vec![
+        TableRequirement::UuidMatch { uuid },
+        TableRequirement::RefSnapshotIdMatch {
+            r#ref: MAIN_BRANCH.to_owned(),
+            snapshot_id,
+        },
+    ]
 }

@@ -5,6 +5,7 @@ use iceberg::table::Table;
 use watershed_schema::Epoch;
 use watershed_supervision::boxed;
 
+use crate::catalog::commits::edit;
 use crate::table::{EPOCH, EventTable, WATERMARK, epoch_of, fence, watermark_of};
 use crate::{Lake, LakeError, Pinned};
 
@@ -25,7 +26,7 @@ impl Pinned {
     /// # Errors
     /// When the metadata is invalid.
     pub fn reopened(&self) -> Result<TableMetadata, LakeError> {
-        let builder = self.table.metadata().clone().into_builder(None);
+        let builder = edit(self.table.metadata())?;
         let builder = builder.set_properties([(EPOCH.to_owned(), "0".to_owned())].into())?;
         Ok(builder.build()?.metadata)
     }
@@ -82,6 +83,11 @@ impl EventTable {
         }
         // A requirement cannot refer to a property. Only a new snapshot, here an empty one, makes the
         // catalog reject an older committer's request that is already in flight.
+        self.append_nothing(table, epoch).await
+    }
+
+    /// Adds a snapshot with the same rows to the table as it was loaded.
+    pub(crate) async fn append_nothing(&self, table: Table, epoch: Epoch) -> Result<(), LakeError> {
         let watermark = serde_json::to_string(&watermark_of(&table)?)?;
         let marks = [
             (EPOCH.to_owned(), epoch.to_string()),

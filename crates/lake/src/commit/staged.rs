@@ -9,8 +9,10 @@ use std::borrow::Cow;
 use iceberg::spec::{DataFile, deserialize_data_file_from_json};
 use iceberg::table::Table;
 
+use crate::catalog::commits::edit;
+use crate::catalog::pinned::with_metadata;
 use crate::partitioning::Partitioning;
-use crate::table::{fit, with_metadata};
+use crate::table::fit;
 use crate::{LakeError, StagedFile};
 
 /// The table as the append is to see it, and the files.
@@ -102,11 +104,9 @@ fn with_default(table: &Table, by: Partitioning) -> Result<Table, LakeError> {
             by.as_str()
         ))
     })?;
-    let shown = metadata
-        .clone()
-        .into_builder(None)
+    let shown = edit(metadata)?
         .set_default_partition_spec(spec.spec_id())?
         .build()?
         .metadata;
-    with_metadata(table, shown)
+    Ok(with_metadata(table, shown)?)
 }

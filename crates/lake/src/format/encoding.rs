@@ -14,12 +14,15 @@ use parquet::arrow::arrow_writer::{
 };
 use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::errors::ParquetError;
-use parquet::file::properties::{BloomFilterPosition, EnabledStatistics, WriterProperties};
+use parquet::file::properties::{
+    BloomFilterPosition, DEFAULT_CREATED_BY, EnabledStatistics, WriterProperties,
+};
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::types::{ColumnPath, SchemaDescriptor};
 use serde::{Deserialize, Serialize};
 use watershed_schema::Column;
 
+use super::checksums::WRITER_MARK;
 use crate::Partitioning;
 
 /// The Parquet encodings of new files.
@@ -186,6 +189,7 @@ pub(crate) struct FileShape {
 
 impl FileShape {
     /// A writer without the embedded Arrow schema, which says nothing that Parquet's own does not.
+    /// Its bytes must pass through a [`super::checksums::Writer`].
     pub(crate) fn writer<W: Write + Send>(
         self,
         out: W,
@@ -230,6 +234,7 @@ impl FileShape {
         let has_points = schema.index_of(Column::MetricName.name()).is_ok();
         let path = |column: Column| ColumnPath::from(column.name());
         let mut settings = WriterProperties::builder()
+            .set_created_by(format!("{DEFAULT_CREATED_BY}{WRITER_MARK}"))
             .set_compression(zstd(LEVEL))
             .set_data_page_size_limit(self.page_bytes)
             .set_bloom_filter_position(BloomFilterPosition::End);

@@ -65,12 +65,12 @@ impl Pinned {
         let mut decoder = ParquetPushDecoderBuilder::try_new_decoder(footer)?
             .with_projection(ProjectionMask::roots(&columns, roots))
             .build()?;
-        let reader = self.table.file_io().new_input(&file.path)?.reader().await?;
+        let reader = self.reader(&file.path, file.size)?;
         loop {
             match decoder.try_decode()? {
                 DecodeResult::NeedsData(ranges) => {
                     for range in ranges {
-                        decoder.push_range(range.clone(), reader.read(range).await?)?;
+                        decoder.push_range(range.clone(), reader.read_range(range).await?)?;
                     }
                 }
                 DecodeResult::Data(batch) => {

@@ -10,9 +10,11 @@ use serde::{Deserialize, Serialize};
 use watershed_supervision::boxed;
 
 use crate::format::s3_tables::is_in_s3_tables;
+use crate::format::seal::{check_json, sealed_json};
 use crate::format::side_files::owner_path;
+use crate::storage::bucket_time;
 use crate::table::{EPOCH, epoch_of};
-use crate::{Lake, LakeError, Pinned};
+use crate::{Damage, Lake, LakeError, Pinned};
 
 /// Three of the archiver's checks.
 const LEASE_S: i64 = 180;
@@ -33,6 +35,20 @@ pub struct Owner {
 }
 
 impl Owner {
+    /// Decodes the content of the owner file at `path`.
+    ///
+    /// # Errors
+    /// When it is damaged.
+    pub fn parse(path: &str, content: &[u8]) -> Result<Self, Damage> {
+        let damage = |reason: String| Damage {
+            file: path.to_owned(),
+            reason,
+            remedy: "delete it, and the next node that uses the lake becomes its owner",
+        };
+        check_json(content).map_err(|reason| damage(reason.to_owned()))?;
+        serde_json::from_slice(content).map_err(|error| damage(error.to_string()))
+    }
+
     /// This owner with a new lease, if it is a single node.
     #[must_use]
     pub fn running(&self) -> Self {
@@ -54,7 +70,8 @@ impl Owner {
     /// Whether this owner's node should renew its lease: at every second check, because writes cost money.
     #[must_use]
     pub fn is_renewal_due(&self) -> bool {
-        self.lease_left_s() < LEASE_S / 2
+        // A much longer lease is from a clock that was ahead.
+        !(LEASE_S / 2..LEASE_S * 2).contains(&self.lease_left_s())
     }
 
     fn lease_text(&self) -> String {
@@ -67,8 +84,9 @@ impl Owner {
     }
 }
 
+/// By the bucket's clock, which all machines that want its lake share.
 fn now_s() -> i64 {
-    chrono::Utc::now().timestamp()
+    bucket_time().unwrap_or_else(chrono::Utc::now).timestamp()
 }
 
 /// A node that wants to write to a lake.
@@ -87,7 +105,7 @@ pub struct Claimant {
 #[error(
     "the lake belongs to another owner (cluster {}, data folder {}{}): give this node its own lake \
      (lake.dir, lake.warehouse), or, if that owner is permanently gone, run `watershed restore --from-lake` \
-     with an empty data folder, or start once with the setting adopt_lake=true",
+     with an empty data folder, or start once with the setting adopt_lake=true, as must an owner that has lost its folder.json",
     .0.cluster_id, .0.data_dir, .0.lease_text()
 )]
 pub struct OtherOwner(pub Owner);
@@ -143,9 +161,7 @@ impl Pinned {
         let place = self.place(path)?;
         let read = async { place.store.get(&place.key).await?.bytes().await };
         match read.await {
-            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| {
-                LakeError::Foreign(format!("{path} is damaged, delete it: {error}"))
-            }),
+            Ok(bytes) => Ok(Some(Owner::parse(path, &bytes)?)),
             Err(object_store::Error::NotFound { .. }) => Ok(None),
             Err(error) => Err(crate::storage::failed(path, error).into()),
         }
@@ -166,7 +182,7 @@ impl Pinned {
             }
         }
         let file = self.table.file_io().new_output(path)?;
-        Ok(file.write(serde_json::to_vec(&owner)?.into()).await?)
+        Ok(file.write(sealed_json(&owner)?.into()).await?)
     }
 }
 

@@ -8,15 +8,12 @@ use std::time::Duration;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use iceberg::spec::{ManifestFile, Operation, Snapshot};
 use object_store::ObjectStoreExt as _;
-use watershed_schema::Epoch;
 use watershed_supervision::boxed;
 
 use super::{archived_below, watermark_at};
-use crate::maintenance::compact::files::Written;
-use crate::maintenance::compact::live;
-use crate::maintenance::compact::replace::Replacement;
+use crate::error::REPAIR;
 use crate::storage::failed;
-use crate::{CompactionLimits, Lake, LakeError, Pinned, Round, Watermark, Workers};
+use crate::{Lake, LakeError, Pinned, Watermark};
 
 const REQUESTS_AT_ONCE: usize = 16;
 /// The files of [`Extent::Newest`].
@@ -58,8 +55,7 @@ pub struct ReadBack {
 pub fn describe_missing(missing: &BTreeSet<String>) -> Option<String> {
     let (count, first) = (missing.len(), missing.first()?);
     Some(format!(
-        "the lake has missing or truncated files ({count}, the first is {first}): put them back, restore a backup, \
-         or start once with the setting adopt_lake=true to give up their events"
+        "the lake has missing or truncated files ({count}, the first is {first}): {REPAIR}"
     ))
 }
 
@@ -109,41 +105,6 @@ impl Lake {
             missing,
             is_local,
         })
-    }
-
-    /// Removes lost data files from the tables, so that the other rows can be queried again.
-    ///
-    /// # Errors
-    /// When the catalog or the storage fails, or a metadata file is lost.
-    #[boxed]
-    pub async fn drop_missing_files(&self, epoch: Epoch) -> Result<(), LakeError> {
-        for table in self.tables().await? {
-            let pinned = table.pin().await?;
-            let missing = pinned.missing_files(Extent::All).await?;
-            if missing.is_empty() {
-                continue;
-            }
-            let replacement = Replacement {
-                table: &pinned.table,
-                written: &Written::new(&pinned.table, "compacted", &table.files),
-                operation: Operation::Delete,
-                manifests: live::holding(&pinned, &missing).await?,
-                replaced: missing.clone(),
-                added: Vec::new(),
-                erased: None,
-                mark: None,
-            };
-            let (workers, limits) = (Workers::default(), CompactionLimits::default());
-            Box::pin(replacement.commit(&table, &Round::exclusive(&workers, &limits, epoch)))
-                .await?;
-            for file in missing {
-                tracing::error!(
-                    file,
-                    "removed a missing file from the table: its events are lost"
-                );
-            }
-        }
-        Ok(())
     }
 }
 
@@ -195,17 +156,17 @@ impl Pinned {
                 break;
             }
         }
-        if matches!(extent, Extent::All) && files.len() >= LISTED_FILES_MIN {
-            files = self.unlisted(files).await?;
-        }
-        missing.extend(self.missing_of(files).await?);
+        let may_list = matches!(extent, Extent::All);
+        missing.extend(self.missing_among(files, may_list).await?);
         Ok(missing)
     }
 
     /// The files that a listing of the table's data does not confirm. A bucket may refuse to list.
     async fn unlisted(&self, files: Vec<(String, u64)>) -> Result<Vec<(String, u64)>, LakeError> {
-        let location = self.table.metadata().location().trim_end_matches('/');
-        let (data, mut left) = (self.place(&format!("{location}/data"))?, BTreeMap::new());
+        let (data, mut left) = (
+            self.place(&format!("{}/data", self.location()))?,
+            BTreeMap::new(),
+        );
         for (path, bytes) in files {
             let place = self.place(&path)?;
             left.insert((place.bucket, place.key, bytes), (path, bytes));
@@ -251,7 +212,15 @@ impl Pinned {
             .max()
     }
 
-    async fn missing_of(&self, files: Vec<(String, u64)>) -> Result<Vec<String>, LakeError> {
+    /// Those of the files that do not exist with these lengths.
+    pub(super) async fn missing_among(
+        &self,
+        mut files: Vec<(String, u64)>,
+        may_list: bool,
+    ) -> Result<BTreeSet<String>, LakeError> {
+        if may_list && files.len() >= LISTED_FILES_MIN {
+            files = self.unlisted(files).await?;
+        }
         let check = |(path, bytes): (String, u64)| async move {
             Ok::<_, LakeError>((self.length(&path).await? != Some(bytes)).then_some(path))
         };

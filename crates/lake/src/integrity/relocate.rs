@@ -13,6 +13,8 @@ use apache_avro::types::Value;
 use apache_avro::{Codec, Reader, Schema, Writer};
 use serde_json::Value as Json;
 
+use crate::format::seal::Metadata;
+
 /// Exists in the table's folder while its paths may be a mix of old and new.
 const IN_PROGRESS: &str = "_relocating";
 const AVRO_MAGIC_BYTES: usize = 4;
@@ -124,11 +126,17 @@ impl Target {
     }
 
     fn rewrite(&self, file: &Path) -> io::Result<()> {
-        let content = match file.extension().and_then(|extension| extension.to_str()) {
-            Some("avro") => self.avro(&fs::read(file)?)?,
-            Some("json") => self.json(&fs::read(file)?)?,
-            _ => return Ok(()),
+        let Some(format) = Metadata::of(&file.to_string_lossy()) else {
+            return Ok(());
         };
+        let old = fs::read(file)?;
+        // A new checksum must not cover damage.
+        format.check(&old).map_err(invalid)?;
+        let mut content = match format {
+            Metadata::Avro => self.avro(&old)?,
+            Metadata::Table => self.json(&old)?,
+        };
+        format.seal(&mut content);
         let temporary = self.metadata.join("relocated.tmp");
         let mut out = File::create(&temporary)?;
         out.write_all(&content)?;

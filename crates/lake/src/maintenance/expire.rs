@@ -13,10 +13,11 @@ use iceberg::TableUpdate;
 use iceberg::table::Table;
 use watershed_schema::Epoch;
 
-use crate::catalog::pinned::unchanged;
-use crate::catalog::refs::refs;
+use crate::catalog::commits::Commits;
+use crate::catalog::refs::{refs, unchanged};
+use crate::catalog::timeline::{SKEW_MS_MAX, claimed_ms};
 use crate::table::fence;
-use crate::{EventTable, LakeError, Round, Updates, storage::backoff};
+use crate::{EventTable, LakeError, Round, storage::backoff};
 
 /// Which snapshots stay.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,11 +52,18 @@ impl EventTable {
         &self,
         round: &Round<'_>,
         retention: &SnapshotRetention,
+        now_ms: i64,
     ) -> Result<Option<Expired>, LakeError> {
-        let updates = self.updates()?;
-        let table = self.load().await?;
+        self.updates()?;
+        let mut table = self.load().await?;
         fence(&table, round.epoch)?;
-        let mut plan = plan(&table, retention)?;
+        if is_from_the_future(&table, now_ms) {
+            round
+                .in_turn(Box::pin(self.date(round.epoch, now_ms)))
+                .await?;
+            table = self.load().await?;
+        }
+        let mut plan = plan(&table, retention, now_ms)?;
         if plan.is_empty() {
             return Ok(None);
         }
@@ -69,12 +77,7 @@ impl EventTable {
         plan.truncate(SNAPSHOTS_MAX);
         let gone = gone::Gone::of(&table, &plan).await?;
         round
-            .in_turn(Box::pin(self.forget(
-                updates,
-                &plan,
-                retention,
-                round.epoch,
-            )))
+            .in_turn(Box::pin(self.forget(&plan, retention, now_ms, round.epoch)))
             .await?;
         watershed_supervision::fail_point!("lake::after_expire");
         let now = self.load().await?;
@@ -95,14 +98,24 @@ impl EventTable {
         }))
     }
 
+    /// Snapshots from the future begin to age with the next one, which a quiet table would not get.
+    async fn date(&self, epoch: Epoch, now_ms: i64) -> Result<(), LakeError> {
+        let table = self.load().await?;
+        fence(&table, epoch)?;
+        if is_from_the_future(&table, now_ms) {
+            self.append_nothing(table, epoch).await?;
+        }
+        Ok(())
+    }
+
     async fn forget(
         &self,
-        updates: &dyn Updates,
         plan: &[i64],
         retention: &SnapshotRetention,
+        now_ms: i64,
         epoch: Epoch,
     ) -> Result<(), LakeError> {
-        let attempt = || self.try_forget(updates, plan, retention, epoch);
+        let attempt = || self.try_forget(plan, retention, now_ms, epoch);
         attempt
             .retry(backoff::commit())
             .when(LakeError::is_retryable)
@@ -111,9 +124,9 @@ impl EventTable {
 
     async fn try_forget(
         &self,
-        updates: &dyn Updates,
         ids: &[i64],
         retention: &SnapshotRetention,
+        now_ms: i64,
         epoch: Epoch,
     ) -> Result<(), LakeError> {
         let table = self.load().await?;
@@ -125,33 +138,38 @@ impl EventTable {
         }
         fence(&table, epoch)?;
         // Commits meanwhile are fine, unless one needs what was to go.
-        let unneeded = plan(&table, retention)?;
+        let unneeded = plan(&table, retention, now_ms)?;
         if !ids.iter().all(|id| unneeded.contains(id)) {
             return Err(LakeError::Overtaken);
         }
-        updates
-            .update(&self.ident, unchanged(&table), changes(&table, ids))
+        self.updates()?
+            .update(&table, unchanged(&table), changes(&table, ids))
             .await?;
         Ok(())
     }
 
     /// The way into the catalog.
-    pub(crate) fn updates(&self) -> Result<&dyn Updates, LakeError> {
+    pub(crate) fn updates(&self) -> Result<&Commits, LakeError> {
         let without = || {
             LakeError::NotCompactable("the catalog does not support this kind of commit".to_owned())
         };
-        self.updates.as_deref().ok_or_else(without)
+        self.updates.as_ref().ok_or_else(without)
     }
 }
 
-fn plan(table: &Table, retention: &SnapshotRetention) -> Result<Vec<i64>, LakeError> {
+fn is_from_the_future(table: &Table, now_ms: i64) -> bool {
+    let current = table.metadata().current_snapshot();
+    current.is_some_and(|one| claimed_ms(one).saturating_sub(now_ms) > SKEW_MS_MAX)
+}
+
+fn plan(table: &Table, retention: &SnapshotRetention, now_ms: i64) -> Result<Vec<i64>, LakeError> {
     collectable(table)?;
     let refs = refs(table.metadata())?;
     Ok(history::unneeded(
         table.metadata(),
         &refs,
         retention,
-        chrono::Utc::now().timestamp_millis(),
+        now_ms,
     ))
 }
 
@@ -171,7 +189,8 @@ pub(crate) fn collectable(table: &Table) -> Result<(), LakeError> {
     }
 }
 
-fn changes(table: &Table, plan: &[i64]) -> Vec<TableUpdate> {
+/// The updates that remove these snapshots.
+pub(crate) fn changes(table: &Table, plan: &[i64]) -> Vec<TableUpdate> {
     let metadata = table.metadata();
     let mut changes = Vec::new();
     for snapshot_id in plan.iter().copied() {

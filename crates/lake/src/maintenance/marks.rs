@@ -64,7 +64,7 @@ impl EventTable {
         let change = vec![TableUpdate::SetProperties {
             updates: [property].into(),
         }];
-        if let Err(error) = self.updates()?.update(&self.ident, same, change).await {
+        if let Err(error) = self.updates()?.update(table, same, change).await {
             tracing::info!(%error, "cannot record which files are clean, they will be read again");
         }
         Ok(())

@@ -2,7 +2,8 @@
 //!
 //! The order of reading leaves no gap: the logs' staged files, then the table's files, then the
 //! listing. A file staged before the first read is in one of the first two; a later one is too
-//! young to be removed. A listing that lacks a file of the table is not trusted.
+//! young to be removed. A listing that lacks a file of the table is not trusted. Ages
+//! are measured on the store's clock.
 //!
 //! After a deletion, our own abandoned files are removed early, because they may have the rows.
 
@@ -22,7 +23,7 @@ use watershed_schema::proto::DeadLetter;
 
 use crate::format::side_files::dead_letter_path;
 use crate::maintenance::expire::collectable;
-use crate::storage::ObjectLocation;
+use crate::storage::{ObjectLocation, clock};
 use crate::table::erasure;
 use crate::table::{epoch_of, fence};
 use crate::{EventTable, LakeError, StagedFile, maintenance::referenced};
@@ -101,6 +102,7 @@ impl EventTable {
         }
         collectable(&table)?;
         let mut names = Names::new(self, &table)?;
+        let now = clock::time_at(&names.root).await?;
         for file in &logged.files {
             names.may_be(&path_of(file)?)?;
         }
@@ -112,13 +114,14 @@ impl EventTable {
             names.of_other(&other.load().await?).await?;
         }
         let abandoned = if is_erasing {
-            Abandoned::of(&table, &self.files).await?
+            Abandoned::of(&table, &self.files, now).await?
         } else {
             None
         };
         let listing = Listing {
             root: &names.root,
             rule,
+            now,
             abandoned,
         };
         let found = listing.orphans(&mut names.known).await?;

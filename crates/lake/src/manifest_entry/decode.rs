@@ -11,8 +11,8 @@ use iceberg::spec::{
 };
 use iceberg::table::Table;
 
-use super::avro::{self, Value};
 use super::{Entries, Entry, has_stale_bounds};
+use crate::format::avro::{self, Value};
 use crate::statistics::kept_bound;
 use crate::{LakeError, Partitioning};
 
@@ -30,7 +30,9 @@ impl Entries {
         if let Some(entries) = Self::directly(&bytes, manifest.sequence_number, spec) {
             return Ok(entries);
         }
-        let decoded = table.manifest_reader().read(manifest).await?;
+        let decoded = table.manifest_reader().read(manifest).await;
+        let decoded =
+            decoded.map_err(|error| LakeError::in_file(&manifest.manifest_path, error))?;
         Ok(Self::of(&decoded, manifest.sequence_number, spec))
     }
 

@@ -123,7 +123,7 @@ impl Lake {
 }
 
 /// The positions that a shard may have in a file.
-fn range_of(entry: &Entry, shard: ShardId) -> Option<Range<Seq>> {
+pub(crate) fn range_of(entry: &Entry, shard: ShardId) -> Option<Range<Seq>> {
     let statistics = &entry.file.statistics;
     let has_shard = |(first, last)| (first..=last).contains(&i64::from(shard.0));
     if entry.content != DataContentType::Data

@@ -15,7 +15,7 @@ use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::ArrowReaderOptions;
 use parquet::arrow::async_reader::{AsyncFileReader, ParquetRecordBatchStreamBuilder};
 use parquet::errors::ParquetError;
-use parquet::file::metadata::{ParquetMetaData, ParquetMetaDataReader};
+use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData};
 use watershed_schema::Column;
 use watershed_schema::arrow::schema_of;
 
@@ -33,10 +33,19 @@ pub(crate) async fn each_batch(
     files: &Files,
     (path, bytes): (&str, u64),
     columns: &[Column],
-    mut take: impl FnMut(&RecordBatch) -> Result<(), ArrowError>,
+    take: impl FnMut(&RecordBatch) -> Result<(), ArrowError>,
 ) -> Result<(), LakeError> {
     let reader = FileReader::new(files, table.file_io(), path, bytes)?.once();
-    let reader = Input { reader, bytes };
+    let read = decode(table, Input(reader.clone()), columns, take).await;
+    read.map_err(|error| reader.blame(error))
+}
+
+async fn decode(
+    table: &Table,
+    reader: Input,
+    columns: &[Column],
+    mut take: impl FnMut(&RecordBatch) -> Result<(), ArrowError>,
+) -> Result<(), LakeError> {
     // The Arrow types that another writer recorded, such as large strings, are not ours.
     let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
     let builder = ParquetRecordBatchStreamBuilder::new_with_options(reader, options).await?;
@@ -97,10 +106,7 @@ pub(crate) fn unfit(column: Column) -> ArrowError {
 }
 
 /// A data file as Parquet's reader takes it.
-struct Input {
-    reader: FileReader,
-    bytes: u64,
-}
+struct Input(FileReader);
 
 fn external(error: LakeError) -> ParquetError {
     ParquetError::External(Box::new(error))
@@ -108,24 +114,23 @@ fn external(error: LakeError) -> ParquetError {
 
 impl AsyncFileReader for Input {
     fn get_bytes(&mut self, range: Range<u64>) -> BoxFuture<'_, Result<Bytes, ParquetError>> {
-        self.reader.read_range(range).map_err(external).boxed()
+        self.0.read_range(range).map_err(external).boxed()
     }
 
     fn get_byte_ranges(
         &mut self,
         ranges: Vec<Range<u64>>,
     ) -> BoxFuture<'_, Result<Vec<Bytes>, ParquetError>> {
-        async move { self.reader.read(&ranges).await.map_err(external) }.boxed()
+        async move { self.0.read(&ranges).await.map_err(external) }.boxed()
     }
 
     fn get_metadata<'a>(
         &'a mut self,
         _: Option<&'a ArrowReaderOptions>,
     ) -> BoxFuture<'a, Result<Arc<ParquetMetaData>, ParquetError>> {
-        let footer = ParquetMetaDataReader::new().with_prefetch_hint(Some(TAIL_BYTES));
-        footer
-            .load_and_finish(&self.reader, self.bytes)
-            .map_ok(Arc::new)
+        let footer = self.0.footer(TAIL_BYTES, PageIndexPolicy::Skip);
+        (footer.map_ok(|(_, footer)| Arc::new(footer)))
+            .map_err(external)
             .boxed()
     }
 }

@@ -1,49 +1,41 @@
-//! Reads byte ranges of a data file. For a bucket they come from the cache, or with one round trip.
-//!
-//! A small file is fetched whole, nearby ranges are joined, long ones are split, and readers that
-//! need the same block share its request. Local files are left to the operating system's cache.
+//! Reads byte ranges and the footer of a data file, and returns no byte whose checksum is wrong.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Duration;
 
+use arrow::error::ArrowError;
 use bytes::Bytes;
 use futures::FutureExt as _;
-use futures::future::{BoxFuture, Shared, try_join_all};
+use futures::future::BoxFuture;
 use iceberg::io::FileIO;
 use parquet::arrow::async_reader::MetadataFetch;
 use parquet::errors::ParquetError;
-use tokio::sync::watch;
-use tokio::time::Instant;
-use tokio_util::task::AbortOnDropHandle;
+use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
+use tokio::sync::OnceCell;
 use watershed_supervision::boxed;
 
 use super::Pinned;
-use crate::cache::blocks::{BLOCK_BYTES, Blocks, FileId, SMALL_BYTES};
-use crate::storage::requests::{Failure, Request, Requests};
-use crate::storage::{Files, ObjectLocation, failed, health};
-use crate::{FileToRead, LakeError};
-
-const BLOCK: u64 = BLOCK_BYTES as u64;
-/// Blocks that are fetched only to save a request.
-const GAP_BLOCKS_MAX: u64 = 8;
-/// Longer ranges are faster over several connections.
-const REQUEST_BLOCKS_MAX: u64 = 64;
-/// The probe of a large file fills no cache, so queries share its result for this time.
-const PROBE_AGE_MAX: Duration = Duration::from_secs(1);
+use super::stored_file::StoredFile;
+use crate::LakeError;
+use crate::error::MissingFile;
+use crate::format::checksums::{self, BLOCK_BYTES, Checksums, Found, index};
+use crate::format::encoding::tail_bytes;
+use crate::storage::{Files, failed};
 
 /// A data file.
 #[derive(Clone, Debug)]
 pub struct FileReader {
-    place: ObjectLocation,
-    id: FileId,
+    stored: StoredFile,
+    file: Arc<Shared>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    path: String,
     size: u64,
-    blocks: Blocks,
-    requests: Arc<Requests>,
-    /// Whether fetched blocks are cached.
-    keeps: bool,
-    has_missed: watch::Sender<bool>,
+    files: Files,
+    /// `None` for a file without checksums.
+    checksums: OnceCell<Option<Arc<Checksums>>>,
 }
 
 impl Pinned {
@@ -52,58 +44,9 @@ impl Pinned {
     /// # Errors
     /// As [`Pinned::place`].
     pub fn reader(&self, path: &str, size: u64) -> Result<FileReader, LakeError> {
-        Ok(FileReader {
-            has_missed: self.has_missed.clone(),
-            ..FileReader::new(&self.files, self.table.file_io(), path, size)?
-        })
-    }
-
-    /// Checks that the bucket serves these files, by reading from the smallest one that is not cached.
-    ///
-    /// # Errors
-    /// When the storage fails.
-    #[boxed]
-    pub async fn probe(&self, files: &[FileToRead]) -> Result<(), LakeError> {
-        let (blocks, requests) = (&self.files.cache().blocks, self.files.requests());
-        let uncached = files
-            .iter()
-            .filter(|file| !blocks.has_all(FileId::of(&file.path), file.size));
-        let Some(file) = uncached.min_by_key(|file| file.size) else {
-            return Ok(());
-        };
-        let reader = self.reader(&file.path, file.size)?;
-        if file.size <= SMALL_BYTES as u64 {
-            return reader.read_range(0..file.size).await.map(drop);
-        }
-        let is_due = requests
-            .probed
-            .lock()
-            .is_none_or(|at| at.elapsed() > PROBE_AGE_MAX);
-        if is_due || health::is_failing() {
-            let read = requests.get(&reader.place, 0..1).await;
-            read.map_err(|error| failed(&file.path, error))?;
-            *requests.probed.lock() = Some(Instant::now());
-        }
-        Ok(())
-    }
-
-    /// The number of requests that may be in flight; `None` for a table in a folder.
-    #[must_use]
-    pub fn requests_max(&self) -> Option<usize> {
-        let is_in_bucket = crate::storage::is_in_bucket(self.table.metadata().location());
-        is_in_bucket.then_some(self.files.requests().max)
-    }
-
-    /// Whether a reader of this value, or of a clone, has had to wait for the bucket.
-    #[must_use]
-    pub fn has_missed(&self) -> bool {
-        *self.has_missed.borrow()
-    }
-
-    /// Waits until [`Pinned::has_missed`] is true.
-    #[boxed]
-    pub async fn missed(&self) {
-        drop(self.has_missed.subscribe().wait_for(|missed| *missed).await);
+        let mut reader = FileReader::new(&self.files, self.table.file_io(), path, size)?;
+        reader.stored.has_missed = self.has_missed.clone();
+        Ok(reader)
     }
 }
 
@@ -115,26 +58,26 @@ impl FileReader {
         size: u64,
     ) -> Result<Self, LakeError> {
         Ok(Self {
-            place: files.find(io, path)?,
-            id: FileId::of(path),
-            size,
-            blocks: files.cache().blocks.clone(),
-            requests: Arc::clone(files.requests()),
-            keeps: true,
-            has_missed: watch::Sender::default(),
+            stored: StoredFile::new(files, io, path, size)?,
+            file: Arc::new(Shared {
+                path: path.to_owned(),
+                size,
+                files: files.clone(),
+                checksums: OnceCell::new(),
+            }),
         })
+    }
+
+    pub(super) fn path(&self) -> &str {
+        &self.file.path
     }
 
     /// For bytes that are needed only once: they are not cached, unless the file is small.
     pub(crate) fn once(self) -> Self {
         Self {
-            keeps: self.is_small(),
+            stored: self.stored.once(),
             ..self
         }
-    }
-
-    fn is_small(&self) -> bool {
-        self.size <= SMALL_BYTES as u64 && self.blocks.has_space()
     }
 
     /// Reads one range.
@@ -150,140 +93,176 @@ impl FileReader {
     /// Reads the ranges.
     ///
     /// # Errors
-    /// When the storage fails, or a range is not within the file.
+    /// When the storage fails, or the file is damaged.
     #[boxed]
     pub async fn read(&self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, LakeError> {
-        let ObjectLocation { store, key, bucket } = &self.place;
-        let is_outside = |range: &&Range<u64>| range.start > range.end || range.end > self.size;
-        if let Some(range) = ranges.iter().find(is_outside) {
-            let reason = format!("{key}: bytes {range:?} of {} do not exist", self.size);
-            return Err(ParquetError::EOF(reason).into());
+        let size = self.file.size;
+        if let Some(range) = (ranges.iter()).find(|it| it.start > it.end || it.end > size) {
+            let reason = format!("it refers to the bytes {range:?}, but has {size}");
+            return Err(self.damaged(reason).await);
         }
-        if bucket.is_none() {
-            // Each range costs two system calls, and pages and buckets often follow each other.
-            let runs = || ranges.chunk_by(|one, next| one.end == next.start);
-            let joined = Vec::from_iter(runs().map(|run| run[0].start..run[run.len() - 1].end));
-            let read = store.get_ranges(key, &joined).await;
-            let mut parts = Vec::with_capacity(ranges.len());
-            for (run, mut bytes) in runs().zip(read.map_err(|error| failed(key.as_ref(), error))?) {
-                for range in run {
-                    let length = usize::try_from(range.end - range.start).ok();
-                    let length = length.filter(|length| *length <= bytes.len());
-                    let short =
-                        || ParquetError::EOF(format!("{key} is shorter than {} bytes", self.size));
-                    parts.push(bytes.split_to(length.ok_or_else(short)?));
-                }
-            }
-            return Ok(parts);
-        }
-        let mut wanted: BTreeSet<u64> = ranges.iter().flat_map(blocks_of).collect();
-        let mut found = self.blocks.get(self.id, self.size, &wanted).await;
-        wanted.retain(|number| !found.contains_key(number));
-        if !wanted.is_empty() {
-            self.has_missed.send_replace(true);
-            if self.is_small() {
-                wanted = blocks_of(&(0..self.size)).collect();
-            }
-            let fetched = try_join_all(self.request(wanted)).await;
-            for (first, bytes) in fetched.map_err(|error| failed(key.as_ref(), error))? {
-                let blocks = bytes
-                    .chunks(BLOCK_BYTES)
-                    .map(|block| bytes.slice_ref(block));
-                found.extend((first..).zip(blocks));
-            }
-        }
-        Ok(assemble(ranges, found))
-    }
-
-    /// Joins the requests in flight that have some of the blocks, and starts those for the others.
-    fn request(&self, mut numbers: BTreeSet<u64>) -> Vec<Shared<Request>> {
-        let (mut in_flight, mut requests) = (self.requests.in_flight.lock(), Vec::new());
-        in_flight.retain(|(file, blocks, request)| {
-            let Some(request) = request.upgrade() else {
-                return false;
-            };
-            let has_failed = matches!(request.peek(), Some(Err(_)));
-            if *file == self.id && !has_failed && numbers.range(blocks.clone()).next().is_some() {
-                numbers.retain(|number| !blocks.contains(number));
-                requests.push(request);
-            }
-            true
+        let Some(checksums) = self.checksums().await? else {
+            return self.unchecked(ranges).await;
+        };
+        let wanted = ranges.iter().filter(|range| !range.is_empty());
+        let mut runs = Vec::from_iter(wanted.map(|range| checksums.blocks_around(range)));
+        runs.sort_unstable_by_key(|run| run.start);
+        runs.dedup_by(|next, run| {
+            let overlaps = next.start < run.end;
+            run.end = run.end.max(if overlaps { next.end } else { 0 });
+            overlaps
         });
-        for blocks in runs(numbers) {
-            // A task of its own releases its permit even while no reader polls it.
-            let task = AbortOnDropHandle::new(tokio::spawn(self.clone().fetch(blocks.clone())));
-            let request = task.map(|joined| joined.map_err(|error| Arc::new(error) as Failure)?);
-            let request = request.boxed().shared();
-            in_flight.extend(request.downgrade().map(|weak| (self.id, blocks, weak)));
-            requests.push(request);
+        let parts = self.unchecked(&runs).await?;
+        for (run, bytes) in runs.iter().zip(&parts) {
+            if let Err(wrong) = checksums.verify(run.start, bytes) {
+                return Err(self.damaged(wrong).await);
+            }
         }
-        requests
+        let slice = |range: &Range<u64>| {
+            if range.is_empty() {
+                return Bytes::new();
+            }
+            let at = runs.partition_point(|run| run.end <= range.start);
+            let from = runs[at].start;
+            parts[at].slice(index(range.start - from)..index(range.end - from))
+        };
+        Ok(ranges.iter().map(slice).collect())
     }
 
-    async fn fetch(self, blocks: Range<u64>) -> Result<(u64, Bytes), Failure> {
-        let range = blocks.start * BLOCK..self.size.min(blocks.end * BLOCK);
-        let bytes = self.requests.get(&self.place, range.clone()).await;
-        let bytes = bytes.map_err(|error| Arc::new(error) as Failure)?;
-        if bytes.len() as u64 != range.end - range.start {
-            let reason = format!("the file is shorter than {} bytes", self.size);
-            return Err(Arc::new(ParquetError::EOF(reason)));
+    async fn unchecked(&self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>, LakeError> {
+        match self.stored.read(ranges).await {
+            Err(_) if self.stored.is_lost_in_folder().await => {
+                Err(failed(self.path(), MissingFile(self.path().to_owned())).into())
+            }
+            read => read,
         }
-        if self.keeps {
-            self.blocks.keep(self.id, blocks.start, bytes.clone()).await;
+    }
+
+    /// They are usually known from the footer.
+    async fn checksums(&self) -> Result<Option<Arc<Checksums>>, LakeError> {
+        let Shared { path, size, .. } = &*self.file;
+        let load = || async {
+            match self.file.files.cache().checksums.get(path).await {
+                Some(kept) if kept.as_ref().is_none_or(|it| it.file_bytes() == *size) => Ok(kept),
+                _ => Ok::<_, LakeError>(self.tail(tail_bytes(*size)).await?.checksums),
+            }
+        };
+        self.file.checksums.get_or_try_init(load).await.cloned()
+    }
+
+    /// Reads the footer, with one request if it is within the last `hint` bytes that Parquet wrote.
+    pub(crate) async fn footer(
+        &self,
+        hint: usize,
+        pages: PageIndexPolicy,
+    ) -> Result<(Tail, ParquetMetaData), LakeError> {
+        let tail = self.tail(hint).await?;
+        drop(self.file.checksums.set(tail.checksums.clone()));
+        let reader = ParquetMetaDataReader::new().with_page_index_policy(pages);
+        match reader.load_and_finish(&tail, self.file.size).await {
+            Ok(footer) => Ok((tail, footer)),
+            Err(error) => Err(self.blame(error.into())),
         }
-        Ok((blocks.start, bytes))
+    }
+
+    async fn tail(&self, hint: usize) -> Result<Tail, LakeError> {
+        let size = self.file.size;
+        let mut from = size.saturating_sub(hint as u64 + checksums::bytes_max(size));
+        let (bytes, checksums) = loop {
+            from -= from % BLOCK_BYTES;
+            let range = from..size;
+            let bytes = self
+                .unchecked(std::slice::from_ref(&range))
+                .await?
+                .remove(0);
+            match Checksums::find(&bytes, size) {
+                Ok(Found::NeedsFrom(start)) => from = start,
+                Ok(Found::Nothing) => break (bytes, None),
+                Ok(Found::Checksums(found)) => break (bytes, Some(Arc::new(found))),
+                Err(reason) => return Err(self.damaged(reason).await),
+            }
+        };
+        let kept = &self.file.files.cache().checksums;
+        kept.insert(self.file.path.clone(), checksums.clone()).await;
+        Ok(Tail {
+            reader: self.clone(),
+            bytes,
+            from,
+            checksums,
+        })
+    }
+
+    /// The caches forget the file, because the bytes may have changed on their way, or be put right.
+    async fn damaged(&self, reason: impl ToString) -> LakeError {
+        let Shared { path, files, .. } = &*self.file;
+        files.cache().forget_damaged(path).await;
+        files.damaged().note(path, reason).into()
+    }
+
+    /// Turns a failure to decode the file into a report of its damage. Files without checksums show it only this way.
+    #[must_use]
+    pub fn blame(&self, error: LakeError) -> LakeError {
+        match is_undecodable(&error) {
+            true => self.file.files.damaged().note(self.path(), error).into(),
+            false => error,
+        }
     }
 }
 
-impl MetadataFetch for &FileReader {
+/// Whether the first cause of an error is in Parquet's decoder, and not in the storage or in a condition.
+#[must_use]
+pub fn is_undecodable(error: &(dyn std::error::Error + 'static)) -> bool {
+    let causes = || std::iter::successors(Some(error), |error| error.source());
+    let is_of_decoder = |cause: &(dyn std::error::Error + 'static)| {
+        let is_parquet = cause.is::<ParquetError>() || cause.is::<Box<ParquetError>>();
+        let arrow = cause.downcast_ref::<Box<ArrowError>>().map(Box::as_ref);
+        let arrow = arrow.or(cause.downcast_ref());
+        is_parquet && cause.source().is_none() || matches!(arrow, Some(ArrowError::ParquetError(_)))
+    };
+    causes().any(is_of_decoder)
+        && !causes().any(|cause| cause.downcast_ref().is_some_and(LakeError::is_retryable))
+        && !error.to_string().contains("evaluating filter predicate")
+}
+
+/// The end of a file: the footer, the page index and, of files that are not long, the Bloom filters.
+pub(crate) struct Tail {
+    reader: FileReader,
+    bytes: Bytes,
+    from: u64,
+    checksums: Option<Arc<Checksums>>,
+}
+
+impl Tail {
+    /// As [`FileReader::once`].
+    pub(super) fn once(self) -> Self {
+        Self {
+            reader: self.reader.once(),
+            ..self
+        }
+    }
+
+    /// Reads any range of the file.
+    pub(super) async fn read(&self, range: Range<u64>) -> Result<Bytes, LakeError> {
+        if range.start < self.from || range.is_empty() || range.end > self.reader.file.size {
+            return self.reader.read_range(range).await;
+        }
+        let inside = |range: &Range<u64>| {
+            (self.bytes).slice(index(range.start - self.from)..index(range.end - self.from))
+        };
+        if let Some(checksums) = &self.checksums {
+            let around = checksums.blocks_around(&range);
+            if let Err(wrong) = checksums.verify(around.start, &inside(&around)) {
+                return Err(self.reader.damaged(wrong).await);
+            }
+        }
+        Ok(inside(&range))
+    }
+}
+
+impl MetadataFetch for &Tail {
     fn fetch(&mut self, range: Range<u64>) -> BoxFuture<'_, Result<Bytes, ParquetError>> {
-        let read = self.read_range(range);
+        let read = self.read(range);
         read.map(|read| read.map_err(|error| ParquetError::External(Box::new(error))))
             .boxed()
     }
 }
-
-fn blocks_of(range: &Range<u64>) -> Range<u64> {
-    if range.is_empty() {
-        return 0..0;
-    }
-    range.start / BLOCK..range.end.div_ceil(BLOCK)
-}
-
-/// The blocks of each request.
-fn runs(numbers: BTreeSet<u64>) -> Vec<Range<u64>> {
-    let mut runs: Vec<Range<u64>> = Vec::new();
-    for number in numbers {
-        match runs.last_mut() {
-            Some(run)
-                if number - run.end <= GAP_BLOCKS_MAX
-                    && number - run.start < REQUEST_BLOCKS_MAX =>
-            {
-                run.end = number + 1;
-            }
-            _ => runs.push(number..number + 1),
-        }
-    }
-    runs
-}
-
-/// Copies the ranges out of their blocks, which are freed on the way if the ranges are in order.
-fn assemble(ranges: &[Range<u64>], mut blocks: BTreeMap<u64, Bytes>) -> Vec<Bytes> {
-    let is_sorted = ranges.is_sorted_by_key(|range| range.start);
-    let offset = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
-    let copy = |range: &Range<u64>| {
-        if is_sorted {
-            blocks = blocks.split_off(&(range.start / BLOCK));
-        }
-        let mut bytes = Vec::with_capacity(offset(range.end - range.start));
-        for (number, block) in blocks.range(blocks_of(range)) {
-            let inside = |at: u64| offset(at.saturating_sub(number * BLOCK)).min(block.len());
-            bytes.extend_from_slice(&block[inside(range.start)..inside(range.end)]);
-        }
-        Bytes::from(bytes)
-    };
-    ranges.iter().map(copy).collect()
-}
-
-#[cfg(test)]
-mod tests;

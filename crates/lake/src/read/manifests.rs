@@ -105,7 +105,8 @@ impl Pinned {
         if let Some(manifests) = cache.get(&path.to_owned()).await {
             return Ok(manifests);
         }
-        let list = self.table.manifest_list_reader(snapshot).load().await?;
+        let list = self.table.manifest_list_reader(snapshot).load().await;
+        let list = list.map_err(|error| LakeError::in_file(path, error))?;
         let manifests: Arc<[_]> = (list.consume_entries().into_iter())
             .filter(|manifest| manifest.has_added_files() || manifest.has_existing_files())
             .collect();

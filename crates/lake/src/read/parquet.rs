@@ -1,17 +1,12 @@
 //! Reads and caches Parquet footers with their page index.
 
-use std::ops::Range;
 use std::sync::Arc;
 
-use bytes::Bytes;
-use futures::FutureExt;
-use futures::future::BoxFuture;
-use parquet::arrow::async_reader::MetadataFetch;
-use parquet::errors::ParquetError;
-use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
+use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData};
 use watershed_supervision::boxed;
 
 use super::Pinned;
+use super::file_reader::Tail;
 use crate::cache::{counted, shared};
 use crate::format::encoding::tail_bytes;
 use crate::{FileReader, LakeError};
@@ -23,10 +18,9 @@ impl Pinned {
     /// When the file cannot be read or is no Parquet.
     #[boxed]
     pub async fn footer(&self, path: &str, size: u64) -> Result<Arc<ParquetMetaData>, LakeError> {
-        let mut file = self.open(path, size).await?;
-        Ok(Arc::new(
-            footer(&mut file, size, PageIndexPolicy::Optional).await?,
-        ))
+        let file = self.reader(path, size)?;
+        let (_, footer) = (file.footer(tail_bytes(size), PageIndexPolicy::Optional)).await?;
+        Ok(Arc::new(footer))
     }
 
     /// The footer with only our columns that have values, under our names. It is cached.
@@ -39,14 +33,29 @@ impl Pinned {
         path: &str,
         size: u64,
     ) -> Result<Arc<ParquetMetaData>, LakeError> {
+        self.scan_footer_by(path, size, None).await
+    }
+
+    /// The same. If it must be read, that is done by `reader`, which then has the checksums even without a cache.
+    ///
+    /// # Errors
+    /// When the file cannot be read or is no Parquet.
+    #[boxed]
+    pub async fn scan_footer_by(
+        &self,
+        path: &str,
+        size: u64,
+        reader: Option<&FileReader>,
+    ) -> Result<Arc<ParquetMetaData>, LakeError> {
         let (kept, key) = (&self.files.cache().footers, path.to_owned());
         if let Some(footer) = counted("footers", kept.get(&key).await) {
             return Ok(footer);
         }
         let read = async {
-            let whole = self.footer(path, size).await?;
-            super::scan_footer::reduce(Arc::unwrap_or_clone(whole), self.table.metadata())
-                .map(Arc::new)
+            let file = reader.map_or_else(|| self.reader(path, size), |it| Ok(it.clone()))?;
+            let (_, whole) = (file.footer(tail_bytes(size), PageIndexPolicy::Optional)).await?;
+            let reduced = super::scan_footer::reduce(whole, self.table.metadata());
+            reduced.map(Arc::new).map_err(|error| file.blame(error))
         };
         shared(kept, key, read).await
     }
@@ -57,63 +66,9 @@ impl Pinned {
         &self,
         path: &str,
         size: u64,
-    ) -> Result<(Ranges, ParquetMetaData), LakeError> {
-        let mut file = self.open(path, size).await?;
-        let footer = footer(&mut file, size, PageIndexPolicy::Skip).await?;
-        file.reader = file.reader.once();
-        Ok((file, footer))
-    }
-
-    pub(super) async fn open(&self, path: &str, size: u64) -> Result<Ranges, LakeError> {
-        let reader = self.reader(path, size)?;
-        let tail_from = size.saturating_sub(tail_bytes(size) as u64);
-        Ok(Ranges {
-            tail: reader.read_range(tail_from..size).await?,
-            tail_from,
-            reader,
-        })
-    }
-}
-
-pub(super) async fn footer(
-    file: &mut Ranges,
-    size: u64,
-    pages: PageIndexPolicy,
-) -> Result<ParquetMetaData, LakeError> {
-    let reader = ParquetMetaDataReader::new()
-        .with_prefetch_hint(Some(tail_bytes(size)))
-        .with_page_index_policy(pages);
-    Ok(reader.load_and_finish(file, size).await?)
-}
-
-/// A file whose end is read already: there are the footer, the page index and, of files that are not long, the filters.
-pub(crate) struct Ranges {
-    reader: FileReader,
-    tail: Bytes,
-    tail_from: u64,
-}
-
-impl Ranges {
-    pub(super) async fn read(&self, range: Range<u64>) -> Result<Bytes, LakeError> {
-        let inside = |at: u64| {
-            usize::try_from(at.checked_sub(self.tail_from)?)
-                .ok()
-                .filter(|at| *at <= self.tail.len())
-        };
-        match inside(range.start).zip(inside(range.end)) {
-            Some((from, to)) if from <= to => Ok(self.tail.slice(from..to)),
-            _ => self.reader.read_range(range).await,
-        }
-    }
-}
-
-impl MetadataFetch for &mut Ranges {
-    fn fetch(&mut self, range: Range<u64>) -> BoxFuture<'_, Result<Bytes, ParquetError>> {
-        async move {
-            self.read(range)
-                .await
-                .map_err(|error| ParquetError::External(Box::new(error)))
-        }
-        .boxed()
+    ) -> Result<(Tail, ParquetMetaData), LakeError> {
+        let file = self.reader(path, size)?;
+        let (tail, footer) = file.footer(tail_bytes(size), PageIndexPolicy::Skip).await?;
+        Ok((tail.once(), footer))
     }
 }

@@ -8,9 +8,10 @@ use futures::TryStreamExt as _;
 use object_store::{ObjectMeta, ObjectStoreExt as _};
 use watershed_supervision::boxed;
 
+use crate::format::seal::{check_json, seal_json, unsealed_json};
 use crate::format::side_files::{is_inside_data, path};
 use crate::storage::{failed, health};
-use crate::{LakeError, Pinned};
+use crate::{Damage, LakeError, Pinned};
 
 /// Far more than the limits of keys, stored objects, usage and source maps allow.
 const BYTES_MAX: u64 = 256 << 20;
@@ -23,12 +24,29 @@ impl Pinned {
         path(table, name, is_inside_data(table))
     }
 
-    /// Returns the content of a file beside this table, and the time at which it was written.
+    /// Returns the content of a JSON file beside this table.
     ///
     /// # Errors
-    /// When the storage fails or the file is too large.
+    /// When the storage fails, or the file is damaged or too large.
     #[boxed]
-    pub async fn read_side_file(
+    pub async fn read_side_file(&self, name: &str) -> Result<Option<Bytes>, LakeError> {
+        let Some((content, _)) = self.read_unchecked(name).await? else {
+            return Ok(None);
+        };
+        let text = unsealed_json(&content);
+        // A source map without a checksum may have a line before its JSON.
+        if text.len() < content.len() || text.first().is_none_or(|first| *first == b'{') {
+            check_json(&content).map_err(|reason| Damage {
+                file: self.side_file_path(name),
+                reason: reason.to_owned(),
+                remedy: "put a good copy back, or delete it, which gives up its source maps or its day of usage",
+            })?;
+        }
+        Ok(Some(content.slice(..text.len())))
+    }
+
+    /// Returns the content of any such file, and the time at which it was written.
+    pub(crate) async fn read_unchecked(
         &self,
         name: &str,
     ) -> Result<Option<(Bytes, SystemTime)>, LakeError> {
@@ -82,12 +100,22 @@ impl Pinned {
             .await?)
     }
 
-    /// Replaces such a file atomically.
+    /// Replaces such a JSON file atomically.
     ///
     /// # Errors
     /// When the storage fails.
     #[boxed]
     pub async fn write_side_file(&self, name: &str, content: Bytes) -> Result<(), LakeError> {
+        let mut content = Vec::from(content);
+        seal_json(&mut content);
+        self.write_unchecked(name, content.into()).await
+    }
+
+    pub(crate) async fn write_unchecked(
+        &self,
+        name: &str,
+        content: Bytes,
+    ) -> Result<(), LakeError> {
         let file = self.table.file_io().new_output(self.side_file_path(name))?;
         Ok(file.write(content).await?)
     }

@@ -101,7 +101,8 @@ impl Pinned {
         bytes: Range<u64>,
         filter: &FileFilter,
     ) -> Result<Vec<bool>, LakeError> {
-        let footer = self.scan_footer(&file.path, file.size).await?;
+        let reader = self.reader(&file.path, file.size)?;
+        let footer = (self.scan_footer_by(&file.path, file.size, Some(&reader))).await?;
         let is_in_time = |(first, last): (i64, i64)| {
             filter.from_us.is_none_or(|from| from <= last)
                 && filter.to_us.is_none_or(|to| first < to)
@@ -133,7 +134,7 @@ impl Pinned {
             }
         }
         if !ranges.is_empty() {
-            let parts = self.reader(&file.path, file.size)?.read(&ranges).await?;
+            let parts = reader.read(&ranges).await?;
             let mut parts = parts.iter();
             for (at, wanted, is_whole) in probes {
                 kept[at] &= if is_whole {

@@ -1,9 +1,10 @@
 //! Time travel: finds and describes earlier snapshots.
 
-use iceberg::spec::Snapshot;
+use iceberg::spec::{Snapshot, SnapshotRef};
 use watershed_schema::TenantId;
 use watershed_supervision::boxed;
 
+use crate::catalog::timeline::Timeline;
 use crate::read::Pinned;
 use crate::table::erasure;
 use crate::table::{WATERMARK, Watermark, made_ms};
@@ -62,13 +63,11 @@ impl EventTable {
     pub async fn snapshots(&self) -> Result<Vec<SnapshotInfo>, LakeError> {
         let table = self.load().await?;
         let current = table.metadata().current_snapshot_id();
-        let mut all = table
-            .metadata()
-            .snapshots()
-            .map(|one| info(one, current))
-            .collect::<Result<Vec<_>, _>>()?;
-        all.sort_by_key(|one| std::cmp::Reverse((one.at_ms, one.is_current)));
-        Ok(all)
+        let timeline = Timeline::of(table.metadata());
+        let mut all = Vec::from_iter(table.metadata().snapshots());
+        all.sort_by_key(|one| std::cmp::Reverse((one.sequence_number(), one.timestamp_ms())));
+        let info = |one: &SnapshotRef| info(one, timeline.made_ms(one), current);
+        all.into_iter().map(info).collect()
     }
 }
 
@@ -81,15 +80,7 @@ impl Pinned {
         let metadata = self.table.metadata();
         let id = match moment {
             Moment::Snapshot(id) => Some(id),
-            Moment::Time { at_ms } => {
-                let before = metadata
-                    .history()
-                    .iter()
-                    .filter(|entry| entry.timestamp_ms <= at_ms);
-                before
-                    .max_by_key(|entry| entry.timestamp_ms)
-                    .map(|entry| entry.snapshot_id)
-            }
+            Moment::Time { at_ms } => Timeline::of(metadata).current_at(at_ms),
         };
         let found = id
             .and_then(|id| metadata.snapshot_by_id(id))
@@ -102,22 +93,38 @@ impl Pinned {
         })
     }
 
-    /// When a snapshot was made, milliseconds since 1970; `None` when this table has none of that number.
-    pub(crate) fn taken_ms(&self, id: i64) -> Option<i64> {
-        Some(self.table.metadata().snapshot_by_id(id)?.timestamp_ms())
+    /// The moment in this table's history at which a snapshot of `owner` was made; `None` if the
+    /// owner has none of that number.
+    pub(crate) fn moment_of(&self, owner: &Self, id: i64) -> Option<Moment> {
+        let (ours, theirs) = (self.table.metadata(), owner.table.metadata());
+        let (snapshot, timeline) = (theirs.snapshot_by_id(id)?, Timeline::of(theirs));
+        if ours.snapshot_by_id(id).is_some() {
+            return Some(Moment::Snapshot(id));
+        }
+        if timeline.is_misdated(snapshot)
+            && let Some(id) = Timeline::of(ours).current_beside(snapshot)
+        {
+            return Some(Moment::Snapshot(id));
+        }
+        let at_ms = timeline.made_ms(snapshot);
+        Some(Moment::Time { at_ms })
+    }
+
+    /// The oldest snapshot, and the time at which it was made.
+    fn oldest(&self) -> Option<(&SnapshotRef, i64)> {
+        let metadata = self.table.metadata();
+        let order = |one: &&SnapshotRef| (one.sequence_number(), one.timestamp_ms());
+        let oldest = metadata.snapshots().min_by_key(order)?;
+        Some((oldest, Timeline::of(metadata).made_ms(oldest)))
     }
 
     /// Whether the table had nothing yet at a time: it was made afterwards, or its first snapshot was.
     pub(crate) fn is_younger(&self, at_ms: i64) -> bool {
-        let oldest = self
-            .table
-            .metadata()
-            .snapshots()
-            .min_by_key(|snapshot| snapshot.timestamp_ms());
-        let first = oldest.filter(|oldest| oldest.parent_snapshot_id().is_none());
-        made_ms(&self.table).is_some_and(|made_ms| at_ms < made_ms)
-            || oldest.is_none()
-            || first.is_some_and(|first| at_ms < first.timestamp_ms())
+        self.oldest().is_none_or(|(oldest, oldest_ms)| {
+            at_ms < oldest_ms
+                && (oldest.parent_snapshot_id().is_none()
+                    || made_ms(&self.table).is_some_and(|made_ms| at_ms < made_ms))
+        })
     }
 
     /// Refuses a snapshot that may have rows which the tenant has deleted since.
@@ -134,7 +141,8 @@ impl Pinned {
             return Ok(());
         }
         let later = metadata.snapshots().filter(|snapshot| !is_erased(snapshot));
-        let since = later.map(|snapshot| snapshot.timestamp_ms()).min();
+        let timeline = Timeline::of(metadata);
+        let since = later.map(|snapshot| timeline.made_ms(snapshot)).min();
         Err(LakeError::NoSnapshot {
             request: moment.describe(),
             oldest: format!(
@@ -146,20 +154,9 @@ impl Pinned {
 
     fn unknown(&self, moment: Moment) -> LakeError {
         let request = moment.describe();
-        let oldest = self
-            .table
-            .metadata()
-            .snapshots()
-            .min_by_key(|snapshot| snapshot.timestamp_ms());
-        let oldest = oldest.map_or_else(
+        let oldest = self.oldest().map_or_else(
             || "there is none".to_owned(),
-            |oldest| {
-                format!(
-                    "the oldest is {} of {}",
-                    oldest.snapshot_id(),
-                    time(oldest.timestamp_ms())
-                )
-            },
+            |(oldest, at_ms)| format!("the oldest is {} of {}", oldest.snapshot_id(), time(at_ms)),
         );
         LakeError::NoSnapshot { request, oldest }
     }
@@ -173,7 +170,7 @@ fn time(at_ms: i64) -> String {
     )
 }
 
-fn info(snapshot: &Snapshot, current: Option<i64>) -> Result<SnapshotInfo, LakeError> {
+fn info(snapshot: &Snapshot, at_ms: i64, current: Option<i64>) -> Result<SnapshotInfo, LakeError> {
     let summary = snapshot.summary();
     let count = |name: &str| {
         summary
@@ -183,7 +180,7 @@ fn info(snapshot: &Snapshot, current: Option<i64>) -> Result<SnapshotInfo, LakeE
     };
     Ok(SnapshotInfo {
         id: snapshot.snapshot_id(),
-        at_ms: snapshot.timestamp_ms(),
+        at_ms,
         operation: summary.operation.as_str().to_owned(),
         is_current: current == Some(snapshot.snapshot_id()),
         rows: count("total-records"),

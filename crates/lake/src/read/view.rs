@@ -110,23 +110,18 @@ impl View {
     /// [`LakeError::NoSnapshot`] when there was none yet, one that is needed is expired, or rows of
     /// the tenant were deleted since.
     pub fn at(&self, moment: Moment) -> Result<Self, LakeError> {
-        let at_ms = match moment {
-            Moment::Time { at_ms } => Some(at_ms),
-            Moment::Snapshot(id) => self.tables.iter().find_map(|table| table.taken_ms(id)),
+        let at = |table: &Pinned| {
+            let own = match moment {
+                Moment::Time { .. } => moment,
+                Moment::Snapshot(id) => {
+                    (self.tables.iter()).find_map(|owner| table.moment_of(owner, id))?
+                }
+            };
+            let is_younger = matches!(own, Moment::Time { at_ms } if table.is_younger(at_ms));
+            (!is_younger).then(|| table.at(own))
         };
-        let there = |table: &&Pinned| at_ms.is_some_and(|at_ms| !table.is_younger(at_ms));
-        let at = |table: &Pinned| match (moment, at_ms) {
-            (Moment::Snapshot(id), Some(at_ms)) if table.taken_ms(id).is_none() => {
-                table.at(Moment::Time { at_ms })
-            }
-            _ => table.at(moment),
-        };
-        let mut found = self
-            .tables
-            .iter()
-            .filter(there)
-            .map(at)
-            .collect::<Result<Vec<_>, LakeError>>()?;
+        let found = self.tables.iter().filter_map(at);
+        let mut found = found.collect::<Result<Vec<_>, LakeError>>()?;
         if found.is_empty() {
             found.push(self.tables[0].at(moment)?);
         }

@@ -20,7 +20,8 @@ impl Pinned {
         condition: &WordCondition,
         wanted: impl Fn(usize) -> bool + Sync,
     ) -> Result<Option<FoundRows>, LakeError> {
-        let footer = self.scan_footer(&file.path, file.size).await?;
+        let reader = self.reader(&file.path, file.size)?;
+        let footer = (self.scan_footer_by(&file.path, file.size, Some(&reader))).await?;
         let Some(directory) = Directory::of(&footer) else {
             return Ok(None);
         };
@@ -47,7 +48,6 @@ impl Pinned {
         if ranges.is_empty() {
             return Ok(None);
         }
-        let reader = self.reader(&file.path, file.size)?;
         let read = reader.read(&ranges).await?;
         let buckets: BTreeMap<u64, &[u8]> = (ranges.iter().zip(&read))
             .filter_map(|(range, bytes)| Some((range.start, verified(range.start, bytes)?)))

@@ -14,7 +14,7 @@ use reqwest::{Method, StatusCode};
 use tokio::time::{Instant, sleep_until};
 
 use super::retry_after::{self, Pauses};
-use super::{health, is_kept};
+use super::{clock, health, is_kept};
 
 const LOG_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -86,6 +86,7 @@ impl HttpService for Service {
         ];
         metrics::counter!("watershed_lake_requests_total", &labels).increment(1);
         let host = request.uri().host().unwrap_or_default().to_owned();
+        let requested = std::time::Instant::now();
         let response = self.inner.execute(request).await;
         let failed = |reason: &dyn std::fmt::Display| {
             log_failure(&host, reason);
@@ -94,6 +95,7 @@ impl HttpService for Service {
             }
         };
         let response = response.inspect_err(|error| failed(error))?;
+        clock::observe(response.headers(), requested);
         let status = response.status();
         if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
             failed(&status);

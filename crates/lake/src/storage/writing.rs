@@ -1,4 +1,5 @@
-//! Writes a file to its store. It is durable when it is closed. Files of buckets are cached on the way.
+//! Writes a file to its store. It is durable when it is closed. Metadata files get their checksum, and
+//! files of buckets are cached on the way.
 
 use std::fs::File;
 use std::io;
@@ -18,6 +19,7 @@ use super::{Guard, ObjectLocation, failed, is_kept};
 use crate::cache::Cache;
 use crate::cache::blocks::Filling;
 use crate::cache::kept::Kept;
+use crate::format::seal::Metadata;
 
 /// Smaller files are one request, bigger ones parts of this size.
 const PART_BYTES: usize = 8 * 1024 * 1024;
@@ -33,6 +35,8 @@ pub(super) struct Writer {
     size: u64,
     guard: Option<Arc<dyn Guard>>,
     cached: Cached,
+    /// The content of a metadata file, which is written when it is complete.
+    unsealed: Option<(Metadata, Vec<u8>)>,
 }
 
 /// The copy of the file for the cache.
@@ -67,6 +71,7 @@ impl Writer {
             is_local: bucket.is_none(),
             guard,
             cached,
+            unsealed: Metadata::of(path).map(|format| (format, Vec::new())),
         }
     }
 }
@@ -74,6 +79,10 @@ impl Writer {
 #[async_trait]
 impl FileWrite for Writer {
     async fn write(&mut self, bytes: Bytes) -> Result<()> {
+        if let Some((_, content)) = &mut self.unsealed {
+            content.extend_from_slice(&bytes);
+            return Ok(());
+        }
         check(self.guard.clone()).await?;
         self.size += bytes.len() as u64;
         match &mut self.cached {
@@ -88,6 +97,10 @@ impl FileWrite for Writer {
     }
 
     async fn close(&mut self) -> Result<FileMetadata> {
+        if let Some((format, mut content)) = self.unsealed.take() {
+            format.seal(&mut content);
+            self.write(content.into()).await?;
+        }
         check(self.guard.clone()).await?;
         self.upload
             .shutdown()

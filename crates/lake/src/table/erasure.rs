@@ -10,7 +10,7 @@ use iceberg::spec::{Operation, Snapshot, TableMetadata};
 use iceberg::table::Table;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::catalog::pinned::unchanged;
+use crate::catalog::refs::unchanged;
 use crate::manifest_entry::has_stale_bounds;
 use crate::{EventTable, LakeError};
 
@@ -98,11 +98,11 @@ impl EventTable {
     /// stay until the next call.
     pub(crate) async fn finish_erasures(&self, table: &Table) {
         let removals = expired(table.metadata());
-        let Some(updates) = self.updates.as_deref().filter(|_| !removals.is_empty()) else {
+        let Some(updates) = self.updates.as_ref().filter(|_| !removals.is_empty()) else {
             return;
         };
         let changes = vec![TableUpdate::RemoveProperties { removals }];
-        if let Err(error) = updates.update(&self.ident, unchanged(table), changes).await {
+        if let Err(error) = updates.update(table, unchanged(table), changes).await {
             tracing::debug!(%error, "the records of finished deletions stay");
         }
     }

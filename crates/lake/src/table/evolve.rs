@@ -10,8 +10,9 @@ use iceberg::table::Table;
 use iceberg::transaction::{ApplyTransactionAction, Transaction};
 use watershed_supervision::boxed;
 
+use crate::catalog::pinned::with_metadata;
+use crate::table::fit;
 use crate::table::hints::Hint;
-use crate::table::{fit, with_metadata};
 use crate::{EventTable, LakeError, schema, storage::backoff};
 
 /// Earlier releases set this property to 0, which also turned off the retries of other engines.

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use watershed_schema::TenantId;
 use watershed_supervision::boxed;
 
+use crate::catalog::commits::Commits;
 use crate::error::TableNameTooLong;
 use crate::partitioning::Partitioning;
 use crate::storage::Files;
@@ -136,10 +137,17 @@ impl Lake {
     pub fn with_updates(self, updates: Arc<dyn Updates>) -> Self {
         Self {
             shared: EventTable {
-                updates: Some(updates),
+                updates: Some(Commits::new(updates)),
                 ..self.shared
             },
             ..self
+        }
+    }
+
+    /// Dates the commits of this lake and its clones by `now_ms` instead of this machine's clock.
+    pub fn set_clock(&self, now_ms: impl Fn() -> i64 + Send + Sync + 'static) {
+        if let Some(commits) = &self.shared.updates {
+            commits.set_clock(Box::new(now_ms));
         }
     }
 

@@ -41,7 +41,7 @@ impl EventTable {
             from,
             to: by.as_str(),
         };
-        let updates = self.updates.as_deref().ok_or_else(without)?;
+        let updates = self.updates.as_ref().ok_or_else(without)?;
         tracing::info!(
             from,
             to = by.as_str(),
@@ -58,7 +58,7 @@ impl EventTable {
             ],
         };
         Ok(updates
-            .update(&self.ident, requirements(&table), changes)
+            .update(&table, requirements(&table), changes)
             .await?)
     }
 
@@ -92,7 +92,7 @@ impl EventTable {
         if by.spec_in(table.metadata()).is_none() {
             let changes = vec![addition(&table, by)?];
             self.updates()?
-                .update(&self.ident, requirements(&table), changes)
+                .update(&table, requirements(&table), changes)
                 .await?;
         }
         Ok(())

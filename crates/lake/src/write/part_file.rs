@@ -12,6 +12,7 @@ use parquet::file::metadata::ParquetMetaData;
 use parquet::file::writer::SerializedFileWriter;
 use watershed_schema::Column;
 
+use crate::format::checksums;
 use crate::format::encoding::{Encodings, FileShape, GROUP_ROWS_MAX, Grade};
 use crate::statistics::footer::remove_bounds;
 use crate::statistics::positions::Positions;
@@ -135,12 +136,9 @@ impl PartFile {
         self.file
             .append_key_value_metadata(self.fields.footer_entry());
         let footer = self.file.finish()?;
-        Ok((
-            std::mem::take(self.file.inner_mut()),
-            footer,
-            self.nans,
-            self.positions,
-        ))
+        let mut content = std::mem::take(self.file.inner_mut());
+        checksums::Writer::default().finish(&mut content);
+        Ok((content, footer, self.nans, self.positions))
     }
 }
 

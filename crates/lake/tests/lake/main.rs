@@ -19,5 +19,6 @@ mod partitioning;
 mod periods;
 mod point_pages;
 mod production;
+mod repair;
 mod storage;
 mod turns;

@@ -69,6 +69,7 @@ fn nodes(health: &Health) {
         gauge!("watershed_cluster_nodes", "state" => name).set(count as f64);
     }
     gauge!("watershed_cluster_nodes_unreachable").set(health.unreachable.len() as f64);
+    gauge!("watershed_hot_damaged_replicas").set(health.damage.len() as f64);
     let stalls = health
         .groups
         .iter()

@@ -59,6 +59,15 @@ impl ClusterService for Api {
         respond(done.map(|()| proto::ClusterResponse {}))
     }
 
+    async fn confirm_time(
+        &self,
+        request: Request<proto::ConfirmTimeRequest>,
+    ) -> Result<Response<proto::ClusterResponse>, Status> {
+        let (caller, request) = split(request);
+        let done = self.0.confirm_time(&caller, request.time_us);
+        respond(done.map(|()| proto::ClusterResponse {}))
+    }
+
     async fn transfer_leader(
         &self,
         request: Request<proto::TransferLeaderRequest>,

@@ -230,6 +230,7 @@ const TABLE: &[Endpoint] = &[
     rpc("/watershed.v1.ClusterService/TransferLeader", ClusterAdmin).audited("leader.transferred"),
     rpc("/watershed.v1.ClusterService/SetShards", ClusterAdmin).audited("shards.added"),
     rpc("/watershed.v1.ClusterService/Spread", ClusterAdmin).audited("tenant.spread"),
+    rpc("/watershed.v1.ClusterService/ConfirmTime", ClusterAdmin).audited("time.confirmed"),
 ];
 
 const fn get(path: &'static str, access: Access) -> Endpoint {

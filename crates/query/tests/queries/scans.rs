@@ -4,6 +4,7 @@ use crate::support::{cold, hot};
 
 mod answers;
 mod constants;
+mod damage;
 mod derived;
 mod distinct;
 mod keys_first;

@@ -302,7 +302,9 @@ impl Runner {
             outbox.len(),
             BTreeSet::from_iter(self.rules.iter().map(|rule| &rule.key)),
         );
+        let mut was_ahead = false;
         rules.retain(|key, state| {
+            was_ahead |= current.contains(key) && state.rewind(now);
             let routes = settings
                 .notifier
                 .routes(self.tenant.id.as_str(), &state.notify);
@@ -317,6 +319,10 @@ impl Runner {
             }
             exists || !(state.alerts.is_empty() && state.resolved.is_empty() && error.is_empty())
         });
+        if was_ahead {
+            (*held_ms, self.saved_ms, self.save_ms) = (now.min(*held_ms), now, 0);
+            self.failures.clear();
+        }
         self.failures.retain(|job, _| match job {
             Job::Evaluate(key) => rules.contains_key(key),
             Job::Notify(key, route) => rules

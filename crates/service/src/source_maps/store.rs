@@ -8,7 +8,7 @@ use std::convert::Infallible;
 
 use bytes::Bytes;
 use watershed_access::{Caller, Refusal};
-use watershed_actors::{ObjectError, ObjectKey, now_us};
+use watershed_actors::{ObjectError, ObjectKey};
 use watershed_lake::{LakeError, Pinned};
 use watershed_schema::TenantId;
 use watershed_schema::proto::Object;
@@ -41,10 +41,7 @@ pub(super) async fn write(table: &Pinned, content: Bytes) -> Result<String, Lake
 }
 
 pub(super) async fn read(table: &Pinned, name: &str) -> Result<Option<Bytes>, LakeError> {
-    Ok(table
-        .read_side_file(&format!("{FOLDER}/{name}"))
-        .await?
-        .map(|(content, _)| content))
+    table.read_side_file(&format!("{FOLDER}/{name}")).await
 }
 
 pub(super) fn index_file(object: &Object) -> String {
@@ -160,8 +157,10 @@ impl Service {
         let Some(lake) = self.parts.lake.as_ref().filter(|_| !tenants().is_empty()) else {
             return Ok(BTreeSet::new());
         };
-        if let Some(retention) = self.settings().source_maps.retention {
-            let before_ms = (now_us() / 1000)
+        if let Some(retention) = self.settings().source_maps.retention
+            && let Ok(now_us) = self.parts.node.clock().trusted_us()
+        {
+            let before_ms = (now_us / 1000)
                 .saturating_sub(retention.as_millis().try_into().unwrap_or(i64::MAX));
             for (tenant, _) in tenants() {
                 self.change_index(Failures::OWN, &tenant, |index| {

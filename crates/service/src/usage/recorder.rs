@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 use watershed_actors::{Node, now_us};
+use watershed_lake::integrity::{check_json, sealed_json};
 use watershed_lake::{FilesByDay, LakeError};
 use watershed_query::request_threads;
 use watershed_supervision::boxed;
@@ -35,7 +36,8 @@ pub(crate) fn load_meter(node: &Node, folder: &Path) {
             _ => None,
         };
         let Some(id) = id else { continue };
-        let read = std::fs::read(file.path());
+        let read = std::fs::read(file.path())
+            .and_then(|json| check_json(&json).map(|()| json).map_err(io::Error::other));
         match read.and_then(|json| Ok(serde_json::from_slice::<Tally>(&json)?)) {
             Ok(tally) => node.meter().load(MeterId(id), &tally),
             Err(error) => {
@@ -51,7 +53,7 @@ fn save(folder: &Path, files: &[(String, Tally)], today: Day) -> io::Result<()> 
         .or_else(|error| if folder.is_dir() { Ok(()) } else { Err(error) })?;
     for (name, tally) in files {
         let partial = folder.join("partial");
-        std::fs::write(&partial, serde_json::to_vec(tally)?)?;
+        std::fs::write(&partial, sealed_json(tally)?)?;
         std::fs::rename(partial, folder.join(name))?;
     }
     let oldest = today.before(Meter::DAYS - 1).to_string();
@@ -84,7 +86,8 @@ impl Service {
     /// Saves this node's counts of received events.
     #[boxed]
     pub async fn save_usage(&self) {
-        let (node, today) = (&self.parts.node, Day::of(now_us()));
+        let node = &self.parts.node;
+        let today = Day::of(node.clock().cautious_us());
         let numbered = MeterId(node.me_and_committer().0.0);
         let named = |(day, id, tally): (Day, MeterId, Tally)| match id == numbered {
             true => (format!("{day}.json"), tally),

@@ -73,6 +73,13 @@ spec:
           annotations:
             summary: Less than 15 % of a data disk is free
             runbook: docs/monitoring/WatershedDiskLow.md
+        - alert: WatershedReplicaDamaged
+          expr: watershed_hot_damaged_replicas > 0
+          for: 1m
+          labels: { severity: warning }
+          annotations:
+            summary: A node has found a file of its hot tier damaged
+            runbook: docs/monitoring/WatershedReplicaDamaged.md
         - alert: WatershedDiskUnwritable
           expr: max without (shard) (watershed_disk_full) == 1 or watershed_disk_stalled_seconds > 10
           for: 1m
@@ -108,6 +115,13 @@ spec:
           annotations:
             summary: The lake has rejected events
             runbook: docs/monitoring/WatershedDeadLetters.md
+        - alert: WatershedLakeDamaged
+          expr: watershed_lake_damaged_files > 0 or watershed_lake_missing_files > 0
+          for: 5m
+          labels: { severity: critical }
+          annotations:
+            summary: Files of the lake are damaged or missing
+            runbook: docs/monitoring/WatershedLakeDamaged.md
         - alert: WatershedMaintenanceFailing
           expr: watershed_maintenance_failing_jobs > 0
           for: 15m
@@ -115,6 +129,13 @@ spec:
           annotations:
             summary: Maintenance of the lake keeps failing
             runbook: docs/monitoring/WatershedMaintenanceFailing.md
+        - alert: WatershedClockInDoubt
+          expr: watershed_clock_in_doubt > 0
+          for: 5m
+          labels: { severity: warning }
+          annotations:
+            summary: A clock is wrong or has jumped, so retention waits
+            runbook: docs/monitoring/WatershedClockInDoubt.md
         - alert: WatershedWritesRefused
           expr: rate(watershed_requests_refused_total{reason=~"unavailable|overloaded|internal"}[5m]) > 0.1
           for: 10m

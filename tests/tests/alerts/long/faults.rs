@@ -230,6 +230,7 @@ fn start(dir: &Path, network: &Arc<Network>, webhook: &str) -> Cluster {
         high_volume: vec!["default".to_owned()],
         own_tables: Vec::new(),
         fail_points: FailPoints::default(),
+        moves_clocks: false,
         run: "alerts".to_owned(),
     };
     let variables = [

@@ -15,7 +15,6 @@ use watershed_schema::proto::{PeerDeleteFilter, UpkeepStep};
 use super::job::Job;
 use super::work::{Failed, Next, Work};
 use crate::archiver::{ArchiverMessage, STOPPING};
-use crate::now_us;
 
 /// Matching rows may keep arriving, so a job catches up with archiving only this often.
 const CATCH_UPS_MAX: u32 = 3;
@@ -28,7 +27,8 @@ impl Work {
             // A policy that lengthens a retention stops a run that is under way.
             let view = self.control.fresh().await.map_err(Failed::Control)?;
             let is_first = job.run.started_us.is_none();
-            let now_us = *job.run.started_us.get_or_insert_with(now_us);
+            let now_us = self.control.clock().trusted_us()?;
+            let now_us = now_us.min(*job.run.started_us.get_or_insert(now_us));
             let filter = rule
                 .too_old(&view, now_us, is_first)
                 .map_err(Failed::Hook)?;

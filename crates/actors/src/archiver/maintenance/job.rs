@@ -45,6 +45,14 @@ impl Kind {
         }
     }
 
+    /// Whether it destroys data by its age, and so waits while the clock is in doubt.
+    pub(super) fn needs_clock(self) -> bool {
+        match self {
+            Self::Retention | Self::Expiry | Self::Orphans { dry_run: false } => true,
+            Self::Compaction | Self::Deletion | Self::Orphans { dry_run: true } => false,
+        }
+    }
+
     pub(super) fn interval(self, maintenance: &Maintenance) -> Option<Duration> {
         let interval = match self {
             Self::Compaction => maintenance.compaction_interval,

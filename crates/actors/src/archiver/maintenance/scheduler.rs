@@ -17,7 +17,6 @@ use watershed_schema::proto::{PeerDeleteFilter, UpkeepStep};
 use super::job::{Job, Kind, Run};
 use super::work::{Failed, Next, UNDELETED_MAX, Work};
 use super::{DELETION_CANCELLED, FIRST_MAX, Mandate, Request, Shared, Wanted};
-use crate::Maintenance;
 use crate::archiver::check::LakeCheck;
 use crate::archiver::merging::OtherNodes;
 use crate::archiver::{ArchiverMessage, TICK};
@@ -25,6 +24,7 @@ use crate::common::background;
 use crate::control::ControlHandle;
 use crate::control::jobs;
 use crate::control::objects::{ObjectError, ObjectLog};
+use crate::{ClockDoubt, Maintenance};
 
 /// The pause after a failed round doubles from the first to the second, or to the job's interval.
 const RETRY_MIN: Duration = Duration::from_secs(2);
@@ -140,7 +140,13 @@ impl Scheduler {
             shared.new_snapshots.store(0, Ordering::Relaxed);
             self.regular(Kind::Expiry).due = Instant::now();
         }
-        let Some(at) = self.next() else {
+        let doubt = self.control.clock().trusted_us().err();
+        if let Some(ClockDoubt::Found(reason)) = &doubt {
+            for job in self.jobs.iter_mut().filter(|job| job.kind.needs_clock()) {
+                job.reply(&[job.kind.failed(reason)]);
+            }
+        }
+        let Some(at) = self.next(doubt.is_none()) else {
             return false;
         };
         self.round(at, epoch).await;
@@ -262,6 +268,13 @@ impl Scheduler {
         } else {
             id
         };
+        // The next committer orders the deletions by this time.
+        let earlier = self
+            .jobs
+            .iter()
+            .filter(|one| one.record.tenant == rows.tenant);
+        let after = earlier.map(|one| one.record.started_us.saturating_add(1));
+        job.record.started_us = after.fold(job.record.started_us, i64::max);
         (job.record.id, job.record.tenant) = (id, rows.tenant.clone());
         self.record(&mut job, true).await?;
         if job.stored.is_some()
@@ -281,7 +294,7 @@ impl Scheduler {
 
     /// The job that has been due for longest. A tenant's deletions run in order, because an earlier one
     /// may have removed the links by which a later one would find the same rows.
-    fn next(&self) -> Option<usize> {
+    fn next(&self, trusts_clock: bool) -> Option<usize> {
         let is_ready = |at: &usize| {
             let (job, earlier) = (&self.jobs[*at], &self.jobs[..*at]);
             let is_behind = job.kind == Kind::Deletion
@@ -289,7 +302,7 @@ impl Scheduler {
                 && earlier
                     .iter()
                     .any(|one| one.record.tenant == job.record.tenant);
-            job.due <= Instant::now() && !is_behind
+            job.due <= Instant::now() && !is_behind && (trusts_clock || !job.kind.needs_clock())
         };
         (0..self.jobs.len())
             .filter(is_ready)
@@ -315,6 +328,7 @@ impl Scheduler {
                 let revoked = async {
                     while control.is_leader()
                         && *work.shared.mandate.borrow() == Mandate::Work(epoch)
+                        && (!kind.needs_clock() || control.clock().trusted_us().is_ok())
                     {
                         sleep(TICK).await;
                     }

@@ -14,7 +14,7 @@ use crate::control::ControlHandle;
 use crate::control::objects::ObjectLog;
 use crate::control::shards::Shards;
 use crate::shard::replica::ReadError;
-use crate::{HookError, Maintenance};
+use crate::{ClockDoubt, HookError, Maintenance};
 
 /// The undeletable files that a record names. The others are left to orphan removal.
 pub(super) const UNDELETED_MAX: usize = 64;
@@ -39,6 +39,8 @@ pub(super) enum Failed {
     Request(#[from] prost::DecodeError),
     #[error("reading the policies: {0}")]
     Control(watershed_cluster::GroupError),
+    #[error(transparent)]
+    Clock(#[from] ClockDoubt),
     #[error("its last step took longer than lake.maintenance_deadline")]
     Deadline,
 }
@@ -120,9 +122,10 @@ impl Work {
         if !undeleted.is_empty() {
             *undeleted = self.lake.delete_again(undeleted).await?;
         }
+        let now_ms = self.control.clock().trusted_us()? / 1_000;
         let done = self
             .lake
-            .expire_in(round, &self.maintenance.snapshots)
+            .expire_in(round, &self.maintenance.snapshots, now_ms)
             .await;
         if let Ok(Some(done)) = &done {
             metrics::counter!("watershed_snapshots_expired_total").increment(done.snapshots as u64);
@@ -170,6 +173,10 @@ impl Work {
             dry_run,
             ..self.maintenance.orphans
         };
+        if !dry_run {
+            // The files of a folder are dated by this machine.
+            self.control.clock().trusted_us()?;
+        }
         let found = self.lake.remove_orphans(&rule, &logged, epoch).await?;
         let files_removed = (found.files - found.files_left) as u64;
         if !dry_run {

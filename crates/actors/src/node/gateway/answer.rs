@@ -21,6 +21,7 @@ use super::refusal::{
     absent, busy, invalid, of_append, of_group, of_maintenance, of_read, refusal,
 };
 use crate::archiver::ArchiverHandle;
+use crate::control::clocks::ONLY_CLOCK;
 use crate::control::{members, status};
 use crate::shard::replica::{Pieces, Replica};
 use crate::shard::wire;
@@ -90,6 +91,10 @@ impl Gateway {
             Method::CatchUp => self.catch_up(group).await,
             Method::FinishAppends => self.finish_appends(&body).await,
             Method::RecentIds => self.recent_ids(group).await,
+            Method::Replicas if body == ONLY_CLOCK => Ok(PeerAnswer {
+                clock: self.local.clock().report(),
+                ..PeerAnswer::default()
+            }),
             // The controller gives no work to a node that reports no replicas.
             Method::Replicas if self.local.is_stopping() => Ok(PeerAnswer::default()),
             Method::Replicas => Ok(self.report()),

@@ -39,11 +39,16 @@ impl ShardHandle {
         self.lake_change.lock().reported
     }
 
+    /// The position below which the log may have events that the lake has deleted, as of the last [`Self::read_index`].
+    pub(crate) fn changed_below(&self) -> Seq {
+        self.lake_change.lock().last.below
+    }
+
     /// A position from which the log has all of the shard's matching events and no deleted one, as of
     /// the last [`Self::read_index`]. `None` if there is none, or if that cannot be established.
     #[boxed]
     pub async fn covered_from(&self, mut request: ScanRequest) -> Option<Seq> {
-        request.from_seq = self.lake_change.lock().last.below;
+        request.from_seq = self.changed_below();
         if let Some(replica) = self.here() {
             return replica.covered_from(request).await.ok()?;
         }

@@ -57,6 +57,8 @@ pub(crate) struct State {
     /// Like `erased`, but also for retention and dead letters.
     pub(crate) lake_change: Erased,
     pub(crate) horizon: Horizon,
+    /// Only the snapshot of a rebuilt log adds to them.
+    pub(crate) lost: Vec<proto::LostEvents>,
     /// The staged and archived ranges after earlier entries, oldest first.
     marks: VecDeque<Mark>,
     no_files: Arc<watershed_lake::Staged>,
@@ -90,6 +92,7 @@ impl State {
             erased: Erased::default(),
             lake_change: Erased::default(),
             horizon: Horizon::unknown(Seq::FIRST),
+            lost: Vec::new(),
             marks: VecDeque::new(),
             no_files: Arc::default(),
             floor: Seq::default(),
@@ -275,6 +278,7 @@ impl StateMachine for ShardMachine {
             ids: Some(state.recent_ids(at, tail, ids_max)),
             lake_change: Some(state.lake_change.into()),
             horizon: Some(horizon.0),
+            lost: state.lost.clone(),
             ..proto::ShardSnapshot::default()
         };
         if let Some(mark) = state.marked(at) {
@@ -307,6 +311,7 @@ impl StateMachine for ShardMachine {
         state.horizon = snapshot
             .horizon
             .map_or_else(|| Horizon::unknown(first), Horizon);
+        state.lost = snapshot.lost;
         state.mark(Lsn(0));
         match &snapshot.ids {
             Some(ids) => {
@@ -456,7 +461,11 @@ fn open_all(append: &proto::LogAppend) -> Vec<Hashed> {
             EventBatch::open(sealed).expect("invariant: the store checks every entry's checksum"),
         ))
     };
-    append.batches.iter().map(open).collect()
+    // A placeholder is alone in its entry.
+    let is_lost =
+        |batch: &&proto::SealedBatch| batch.header.as_ref().is_some_and(watershed_hot::is_lost);
+    let batches = append.batches.iter().filter(|batch| !is_lost(batch));
+    batches.map(open).collect()
 }
 
 pub(crate) fn hashed(batch: Arc<EventBatch>) -> Hashed {

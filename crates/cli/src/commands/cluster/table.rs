@@ -124,6 +124,8 @@ fn next(cluster: &DescribeClusterResponse) -> String {
         format!(
             "start node {node} again, or start a new node and run `watershed cluster remove {node}`"
         )
+    } else if (cluster.warnings.iter()).any(|text| text.starts_with("the clock of")) {
+        "check the clocks, as the warning above describes".to_owned()
     } else if (cluster.warnings.first()).is_some_and(|text| text.starts_with("lake maintenance")) {
         "remove the cause of the warning above, then run `watershed lake maintain`".to_owned()
     } else if !cluster.warnings.is_empty() {

@@ -116,6 +116,36 @@ async fn a_replica_that_lost_its_log_votes_only_after_catching_up() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn replaced_log_gives_a_deposed_leader_no_quorum() {
+    let mut cluster = Cluster::start(3).await;
+    let deposed = cluster.leader().await;
+    cluster.agreed().await;
+    cluster.isolate(deposed);
+    let others = cluster.others(deposed).into_iter().collect();
+    let leader = cluster.leader_among(&others).await;
+    let damaged = *others.iter().find(|id| **id != leader).expect("two");
+    cluster.propose(leader, 1).await.expect("committed");
+    let term = cluster.at(damaged).group.term();
+    cluster.stop(leader).await;
+    cluster.stop(damaged).await;
+    cluster.add(damaged).await;
+    for (key, value) in offline::awaiting_copy(term, "a finding") {
+        (cluster.at(damaged).store).put_meta(key, value, Box::new(|done| done.expect("written")));
+    }
+    cluster.restart(damaged).await;
+    cluster.net.heal();
+    tokio::time::sleep(Duration::from_secs(20)).await;
+    assert_eq!(cluster.at(damaged).group.damage(), Some("a finding"));
+    assert!(cluster.propose(deposed, 2).await.is_err());
+
+    cluster.restart(leader).await;
+    cluster.write(3..4).await;
+    cluster.check(&[1, 3], &[2]).await;
+    let has_healed = || cluster.at(damaged).group.damage().is_none();
+    cluster.until("healed replica", has_healed).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn one_of_two_replicas_votes_after_losing_its_log() {
     let mut cluster = Cluster::start(2).await;
     cluster.write(0..2).await;

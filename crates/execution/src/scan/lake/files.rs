@@ -128,11 +128,7 @@ struct ScannedFile {
 impl ScannedFile {
     async fn count_rows(&mut self, requested: &[Range<u64>]) -> ParquetResult<()> {
         if self.unread.is_none() {
-            let LakeFile { pinned, file, .. } = &self.file;
-            let footer = pinned
-                .scan_footer(&file.path, file.size)
-                .await
-                .map_err(external)?;
+            let footer = self.file.footer().await?;
             let groups = footer
                 .row_groups()
                 .iter()
@@ -183,6 +179,12 @@ impl LakeFile {
             file: file.clone(),
         })
     }
+
+    async fn footer(&self) -> ParquetResult<Arc<ParquetMetaData>> {
+        let (file, reader) = (&self.file, Some(&self.bytes));
+        let footer = self.pinned.scan_footer_by(&file.path, file.size, reader);
+        footer.await.map_err(external)
+    }
 }
 
 fn external(error: LakeError) -> ParquetError {
@@ -205,11 +207,10 @@ impl AsyncFileReader for LakeFile {
         &'a mut self,
         _: Option<&'a ArrowReaderOptions>,
     ) -> BoxFuture<'a, ParquetResult<Arc<ParquetMetaData>>> {
-        let (pinned, file) = (&self.pinned, &self.file);
         async move {
-            let footer = pinned.scan_footer(&file.path, file.size).await;
-            file.statistics
-                .footer_for_pruning(footer.map_err(external)?)
+            self.file
+                .statistics
+                .footer_for_pruning(self.footer().await?)
         }
         .boxed()
     }

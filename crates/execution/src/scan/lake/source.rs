@@ -33,7 +33,7 @@ use super::adapter::{Dictionaries, SharedDictionaries};
 use super::files::{LakeFiles, Location, bytes_of};
 use super::tenant_file::row_groups;
 use super::words::Words;
-use super::{conditions, read_ahead, tenant_rows};
+use super::{blame, conditions, read_ahead, tenant_rows};
 use crate::scan::subset::within;
 
 /// DataFusion's Parquet source, restricted to one tenant.
@@ -188,6 +188,17 @@ struct Opener {
 
 impl Morselizer for Opener {
     fn plan_file(&self, file: PartitionedFile) -> Result<Box<dyn MorselPlanner>> {
+        let location = Location::of(&file)?;
+        Ok(blame::on(
+            self.plan(file)?,
+            Arc::clone(&self.files),
+            location,
+        ))
+    }
+}
+
+impl Opener {
+    fn plan(&self, file: PartitionedFile) -> Result<Box<dyn MorselPlanner>> {
         let is_whole =
             file.range.is_none() && self.files.filter.ids.is_empty() && self.files.chosen.is_none();
         if is_whole && self.words.is_none() && self.owns(&Location::of(&file)?.file) {
@@ -195,9 +206,7 @@ impl Morselizer for Opener {
         }
         Ok(Box::new(Step::Select(self.clone(), Box::new(file))))
     }
-}
 
-impl Opener {
     fn owns(&self, file: &FileToRead) -> bool {
         file.owner.as_deref() == Some(self.tenant.as_str())
     }

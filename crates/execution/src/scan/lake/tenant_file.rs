@@ -90,9 +90,10 @@ impl TenantFile {
             .with_row_selection(selection)
             .with_batch_size(batch_rows)
             .build()?;
+        let reader = self.pinned.reader(&self.file.path, self.file.size)?;
         Ok(batches
             .inspect_ok(|batch| decoded::count(batch.num_rows()))
-            .map_err(|error| LakeError::from(error).into())
+            .map_err(move |error| reader.blame(error.into()).into())
             .boxed())
     }
 }

@@ -12,8 +12,9 @@ use watershed_schema::Epoch;
 use super::files::Written;
 use super::live;
 use super::replace::Next;
+use crate::catalog::commits::Commits;
 use crate::table::fence;
-use crate::{EventTable, LakeError, Pinned, Updates, storage::backoff};
+use crate::{EventTable, LakeError, Pinned, storage::backoff};
 
 /// The outcome so far.
 enum State {
@@ -26,7 +27,7 @@ impl EventTable {
     /// Makes the snapshot the current one. Without an epoch the commit is not fenced.
     pub(crate) async fn publish(
         &self,
-        updates: &dyn Updates,
+        updates: &Commits,
         next: &Next,
         epoch: Option<Epoch>,
         written: &Written,
@@ -48,7 +49,7 @@ impl EventTable {
 
     async fn try_publish(
         &self,
-        updates: &dyn Updates,
+        updates: &Commits,
         next: &Next,
         epoch: Option<Epoch>,
         written: &Written,
@@ -64,7 +65,7 @@ impl EventTable {
         }
         watershed_supervision::fail_point!("lake::before_replace");
         let (requirements, changes) = next.commit();
-        updates.update(&self.ident, requirements, changes).await?;
+        updates.update(&next.parent, requirements, changes).await?;
         watershed_supervision::fail_point!("lake::after_replace");
         Ok(())
     }

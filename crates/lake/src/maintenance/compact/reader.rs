@@ -52,7 +52,7 @@ impl<'a> Reader<'a> {
                 .insert(opened(self.source, self.chunks, self.columns, self.batch)?),
         };
         for batch in batches.by_ref() {
-            let batch = batch?;
+            let batch = batch.map_err(|error| self.source.file.blame(error.into()))?;
             if batch.num_rows() > 0 {
                 let (from_row, rows) = (self.batch.from_row, batch.num_rows());
                 self.batch.from_row += rows;

@@ -5,6 +5,7 @@
 //! the replacement can be committed after later appends.
 
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use iceberg::spec::{
@@ -18,8 +19,7 @@ use uuid::Uuid;
 use super::files::Written;
 use super::manifests::Manifests;
 use super::summary::Changes;
-use crate::catalog::pinned::unchanged;
-use crate::catalog::refs::main_retention;
+use crate::catalog::refs::{main_retention, unchanged};
 use crate::read::manifests::{files_of, spec_of, times_of};
 use crate::table::{erasure, fence, fit};
 use crate::{EventTable, LakeError, Round};
@@ -43,10 +43,21 @@ pub(crate) struct Replacement<'a> {
     pub(crate) mark: Option<(String, String)>,
 }
 
+/// The corrections for a parent snapshot that cannot be read whole.
+pub(crate) struct Rebuilt {
+    /// Its manifests, if its list is lost.
+    pub(crate) list: Option<Arc<[ManifestFile]>>,
+    /// Manifests that are left out.
+    pub(crate) unreadable: BTreeSet<String>,
+    /// The files, rows and bytes after the commit.
+    pub(crate) totals: [u64; 3],
+}
+
 /// A snapshot whose files are written, and which no table has yet.
 pub(crate) struct Next {
     pub(crate) snapshot: Snapshot,
-    requirements: Vec<TableRequirement>,
+    /// The table that it continues.
+    pub(crate) parent: Table,
     properties: HashMap<String, String>,
     retention: SnapshotRetention,
 }
@@ -81,16 +92,12 @@ impl Next {
                 additional_properties: changes.summary(table),
             })
             .with_schema_id(metadata.current_schema_id())
-            // A clock that goes back must not make the history do so.
-            .with_timestamp_ms(
-                chrono::Utc::now()
-                    .timestamp_millis()
-                    .max(metadata.last_updated_ms()),
-            )
+            // The commit dates it.
+            .with_timestamp_ms(0)
             .build();
         Ok(Self {
             snapshot,
-            requirements: unchanged(table),
+            parent: table.clone(),
             properties: changes.properties.clone(),
             retention: main_retention(metadata)?
                 .unwrap_or(SnapshotRetention::branch(None, None, None)),
@@ -114,16 +121,22 @@ impl Next {
                 updates: self.properties.clone(),
             });
         }
-        (self.requirements.clone(), updates)
+        (unchanged(&self.parent), updates)
     }
 }
 
 impl<'a> Replacement<'a> {
     /// Writes the manifests, and then commits them in the round's turn.
-    pub(crate) async fn commit(
+    pub(crate) async fn commit(self, to: &EventTable, round: &Round<'_>) -> Result<(), LakeError> {
+        Box::pin(self.commit_over(to, round, None)).await
+    }
+
+    /// The same for a repair.
+    pub(crate) async fn commit_over(
         mut self,
         to: &EventTable,
         round: &Round<'_>,
+        rebuilt: Option<&Rebuilt>,
     ) -> Result<(), LakeError> {
         let (id, mut changes) = (new_snapshot_id(self.table), Changes::new(self.table));
         let (updates, written) = (to.updates()?, self.written);
@@ -133,7 +146,10 @@ impl<'a> Replacement<'a> {
         };
         watershed_supervision::fail_point!("lake::before_turn");
         let commit = Box::pin(async {
-            match self.on_current(to, round, id, manifests, changes).await {
+            match self
+                .on_current(to, round, id, manifests, changes, rebuilt)
+                .await
+            {
                 Ok(next) => to
                     .publish(updates, &next, Some(round.epoch), written)
                     .await
@@ -155,13 +171,21 @@ impl<'a> Replacement<'a> {
         id: i64,
         mut manifests: Vec<ManifestFile>,
         mut changes: Changes<'_>,
+        rebuilt: Option<&Rebuilt>,
     ) -> Result<Next, LakeError> {
         let now = to.pin().await?;
         fence(&now.table, round.epoch)?;
         let (before, metadata) = (self.table.metadata(), now.table.metadata());
         let mut rewritten =
             BTreeSet::from_iter(self.manifests.iter().map(|one| &one.manifest_path));
-        for manifest in now.manifests().await?.iter() {
+        let exact = rebuilt.filter(|_| now.snapshot_id == before.current_snapshot_id());
+        changes.totals = exact.map(|rebuilt| rebuilt.totals);
+        let listed = match exact.and_then(|rebuilt| rebuilt.list.clone()) {
+            Some(list) => list,
+            None => now.manifests().await?,
+        };
+        let is_unreadable = |path| rebuilt.is_some_and(|it| it.unreadable.contains(path));
+        for manifest in listed.iter().filter(|it| !is_unreadable(&it.manifest_path)) {
             if !self.added.is_empty() {
                 // Delete files would not apply to the new data files.
                 fit::check_deletes(manifest)?;

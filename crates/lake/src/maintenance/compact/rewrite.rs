@@ -35,6 +35,7 @@ use super::source::{Batch, Chunks, Source};
 use super::target::Target;
 use crate::cache::filter_cache::Key;
 use crate::derived::{Content, Derived};
+use crate::format::checksums;
 use crate::format::encoding::{FileShape, Grade};
 use crate::statistics::positions::{self, Positions};
 use crate::storage::turns::Turn;
@@ -393,6 +394,7 @@ struct Out {
     buffer: Buffer,
     file: Box<dyn FileWrite>,
     bytes: u64,
+    checksums: checksums::Writer,
     nans: HashMap<i32, u64>,
     derived: Vec<Content>,
     decoded_bytes_peak: usize,
@@ -404,6 +406,7 @@ impl Out {
             buffer: Buffer::default(),
             file,
             bytes: 0,
+            checksums: checksums::Writer::default(),
             nans: HashMap::new(),
             derived: Vec::new(),
             decoded_bytes_peak: 0,
@@ -420,6 +423,7 @@ impl Out {
     async fn send(&mut self) -> Result<(), LakeError> {
         for piece in self.buffer.take() {
             self.bytes += piece.len() as u64;
+            self.checksums.add(&piece);
             self.file.write(piece.into()).await?;
         }
         Ok(())
@@ -427,7 +431,9 @@ impl Out {
 
     /// Closes the file. The tail that it returns has the Bloom filters, indexes and footer.
     async fn close(mut self) -> Result<((Bytes, u64), HashMap<i32, u64>, usize), LakeError> {
-        let tail = (Bytes::from(self.buffer.take().concat()), self.bytes);
+        let mut rest = self.buffer.take().concat();
+        self.checksums.finish(&mut rest);
+        let tail = (Bytes::from(rest), self.bytes);
         self.file.write(tail.0.clone()).await?;
         self.file.close().await?;
         Ok((tail, self.nans, self.decoded_bytes_peak))

@@ -14,7 +14,7 @@ use parquet::arrow::arrow_reader::{
 };
 use parquet::errors::ParquetError;
 use parquet::file::metadata::{
-    ColumnChunkMetaData, PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader, RowGroupMetaData,
+    ColumnChunkMetaData, PageIndexPolicy, ParquetMetaData, RowGroupMetaData,
 };
 use parquet::file::properties::{DEFAULT_PAGE_SIZE, DEFAULT_WRITE_BATCH_SIZE};
 use parquet::file::reader::{ChunkReader, Length};
@@ -34,7 +34,7 @@ const VALUE_BYTES: i64 = 17;
 
 pub(crate) struct Source {
     bytes: u64,
-    file: FileReader,
+    pub(super) file: FileReader,
     footer: ArrowReaderMetadata,
     pub(super) group: usize,
     /// The columns that may have values, by field id.
@@ -56,10 +56,8 @@ impl Source {
     ) -> Result<Vec<Self>, LakeError> {
         let reader = FileReader::new(files, table.file_io(), &file.path, file.bytes)?.once();
         // All pages are read: where each begins need not be known, and there are thousands.
-        let footer = ParquetMetaDataReader::new()
-            .with_prefetch_hint(Some(tail_bytes(file.bytes) / 2))
-            .with_page_index_policy(PageIndexPolicy::Skip);
-        let footer = Arc::new(footer.load_and_finish(&reader, file.bytes).await?);
+        let footer = reader.footer(tail_bytes(file.bytes) / 2, PageIndexPolicy::Skip);
+        let footer = Arc::new(footer.await?.1);
         let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
         let footer = ArrowReaderMetadata::try_new(footer, options)?;
         // Texts stay where they were decoded to: what moves is their places.

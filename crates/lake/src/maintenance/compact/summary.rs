@@ -34,6 +34,8 @@ pub(crate) struct Changes<'a> {
     collector: SnapshotSummaryCollector,
     /// Table properties that are set together with the snapshot; its summary has them too.
     pub(crate) properties: HashMap<String, String>,
+    /// The files, rows and bytes, if they do not follow from the parent's.
+    pub(crate) totals: Option<[u64; 3]>,
 }
 
 impl<'a> Changes<'a> {
@@ -42,6 +44,7 @@ impl<'a> Changes<'a> {
             table,
             collector: SnapshotSummaryCollector::default(),
             properties: HashMap::new(),
+            totals: None,
         }
     }
 
@@ -81,6 +84,9 @@ impl<'a> Changes<'a> {
             if let Some(now) = before.and_then(|before| (before + more).checked_sub(less)) {
                 summary.insert(total.to_owned(), now.to_string());
             }
+        }
+        for ((total, ..), count) in TOTALS.iter().zip(self.totals.iter().flatten()) {
+            summary.insert((*total).to_owned(), count.to_string());
         }
         // Readers go by the properties, and the commit id is looked for in both.
         let kept = table.metadata().properties();

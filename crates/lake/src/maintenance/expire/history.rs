@@ -5,9 +5,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use iceberg::spec::{MAIN_BRANCH, SnapshotReference, SnapshotRetention as OfRef, TableMetadata};
+use iceberg::spec::{
+    MAIN_BRANCH, Snapshot, SnapshotReference, SnapshotRetention as OfRef, TableMetadata,
+};
 
 use super::SnapshotRetention;
+use crate::catalog::timeline::Timeline;
 use crate::table::erasure::removes_rows;
 
 /// The ids of the snapshots that are no longer needed, sorted.
@@ -20,6 +23,11 @@ pub(super) fn unneeded(
     let retention = joined(retention, metadata, refs.get(MAIN_BRANCH));
     let oldest_ms =
         now_ms.saturating_sub(i64::try_from(retention.age.as_millis()).unwrap_or(i64::MAX));
+    let ages = Ages {
+        metadata,
+        timeline: Timeline::of(metadata),
+        now_ms,
+    };
     let mut kept: BTreeSet<i64> = metadata.current_snapshot_id().into_iter().collect();
     for (_, reference) in refs.iter().filter(|(name, _)| *name != MAIN_BRANCH) {
         kept.extend(held_by(metadata, reference));
@@ -38,10 +46,10 @@ pub(super) fn unneeded(
             kept.insert(id);
         }
         let snapshot = metadata.snapshot_by_id(id);
-        superseded_ms = snapshot.map_or(i64::MAX, |snapshot| snapshot.timestamp_ms());
+        superseded_ms = snapshot.map_or(i64::MAX, |snapshot| ages.made_ms(snapshot));
         has_deleted_rows |= snapshot.is_some_and(|snapshot| removes_rows(snapshot));
     }
-    let left_behind = |id: i64| !of_main.contains(&id) && superseded(metadata, id) >= oldest_ms;
+    let left_behind = |id: i64| !of_main.contains(&id) && ages.superseded_ms(id) >= oldest_ms;
     let all = metadata
         .snapshots()
         .map(|snapshot| snapshot.snapshot_id())
@@ -100,15 +108,36 @@ fn lineage(metadata: &TableMetadata, id: i64) -> impl Iterator<Item = i64> {
     std::iter::successors(Some(id), parent).take_while(|id| metadata.snapshot_by_id(*id).is_some())
 }
 
-/// When a snapshot that main has left behind was the newest for the last time.
-fn superseded(metadata: &TableMetadata, id: i64) -> i64 {
-    let history = metadata.history();
-    let last = history.iter().rposition(|entry| entry.snapshot_id == id);
-    let next = last
-        .and_then(|place| history.get(place + 1))
-        .map(iceberg::spec::SnapshotLog::timestamp_ms);
-    next.or_else(|| Some(metadata.snapshot_by_id(id)?.timestamp_ms()))
-        .unwrap_or(i64::MAX)
+/// The times from which snapshots age.
+struct Ages<'a> {
+    metadata: &'a TableMetadata,
+    timeline: Timeline<'a>,
+    now_ms: i64,
+}
+
+impl Ages<'_> {
+    /// A timestamp counts unless it is in the future: a clock that was behind must not age snapshots.
+    fn either(&self, timestamp_ms: i64, corrected_ms: i64) -> i64 {
+        if timestamp_ms <= self.now_ms {
+            timestamp_ms
+        } else {
+            corrected_ms
+        }
+    }
+
+    fn made_ms(&self, snapshot: &Snapshot) -> i64 {
+        self.either(snapshot.timestamp_ms(), self.timeline.made_ms(snapshot))
+    }
+
+    /// When a snapshot that main has left behind was the newest for the last time.
+    fn superseded_ms(&self, id: i64) -> i64 {
+        let history = self.metadata.history();
+        let last = history.iter().rposition(|entry| entry.snapshot_id == id);
+        let next = last.and_then(|place| history.get(place + 1));
+        next.map(|entry| self.either(entry.timestamp_ms, self.timeline.since_ms(entry)))
+            .or_else(|| Some(self.made_ms(self.metadata.snapshot_by_id(id)?)))
+            .unwrap_or(i64::MAX)
+    }
 }
 
 #[cfg(test)]
@@ -198,6 +227,36 @@ mod tests {
         );
         assert_eq!(removed(&table, 10, 3, 62), [1]);
         assert_eq!(removed(&table, 1_000, 1, 62), [0i64; 0]);
+    }
+
+    /// The table of `LINE` with other hours, and the real hours of snapshots that have one.
+    fn dated(hours: [i64; 4], committed: [Option<i64>; 4]) -> TableMetadata {
+        let line = [0, 1, 2, 3].map(|at| (LINE[at].0, LINE[at].1, hours[at]));
+        let since = line.map(|(id, _, hour)| (id, hour));
+        let table = table(&line, &since, &json!({"main": main_at(4)}));
+        let mut json = serde_json::to_value(table).expect("JSON");
+        for snapshot in json["snapshots"].as_array_mut().expect("a list") {
+            let at = LINE.iter().position(|one| snapshot["snapshot-id"] == one.0);
+            if let Some(hour) = at.and_then(|at| committed[at]) {
+                snapshot["summary"]["watershed.committed_ms"] = (hour * HOUR_MS).to_string().into();
+            }
+        }
+        serde_json::from_value(json).expect("metadata")
+    }
+
+    #[test]
+    fn snapshots_from_the_future_age_from_the_next_commit() {
+        let table = dated([1, 90, 90, 90], [None, None, Some(5), Some(20)]);
+        assert_eq!(removed(&table, 10, 1, 14), [0i64; 0]);
+        assert_eq!(removed(&table, 10, 1, 16), [1, 2]);
+        assert_eq!(removed(&table, 10, 1, 31), [1, 2, 3]);
+    }
+
+    #[test]
+    fn commit_with_a_clock_that_was_behind_ages_no_snapshot() {
+        let table = dated([49, 50, 50, 52], [None, None, Some(1), None]);
+        assert_eq!(removed(&table, 10, 1, 55), [0i64; 0]);
+        assert_eq!(removed(&table, 10, 1, 61), [1, 2]);
     }
 
     #[test]

@@ -11,6 +11,7 @@ use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 use watershed_schema::{Seq, ShardId};
 
+use crate::catalog::timeline::Timeline;
 use crate::maintenance::compact::files::{Name, SETTLED};
 use crate::storage::{Files, failed};
 use crate::table::{archived_below, watermark_of};
@@ -23,8 +24,13 @@ pub(super) struct Abandoned {
 }
 
 impl Abandoned {
-    /// `None` for a table without snapshots.
-    pub(super) async fn of(table: &Table, files: &Files) -> Result<Option<Self>, LakeError> {
+    /// `None` for a table without snapshots, and if the store's clock was ahead when the oldest was
+    /// written: files of a running commit would seem to precede it.
+    pub(super) async fn of(
+        table: &Table,
+        files: &Files,
+        now: DateTime<Utc>,
+    ) -> Result<Option<Self>, LakeError> {
         let snapshots = table.metadata().snapshots();
         let Some(oldest) = snapshots.min_by_key(|one| one.sequence_number()) else {
             return Ok(None);
@@ -32,6 +38,9 @@ impl Abandoned {
         let list = files.find(table.file_io(), oldest.manifest_list())?;
         let head = list.store.head(&list.key).await;
         let head = head.map_err(|error| failed(oldest.manifest_list(), error))?;
+        if head.last_modified > now || Timeline::of(table.metadata()).is_misdated(oldest) {
+            return Ok(None);
+        }
         Ok(Some(Self {
             before: head.last_modified,
             watermark: watermark_of(table)?,

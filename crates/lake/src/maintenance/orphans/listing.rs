@@ -16,6 +16,8 @@ use crate::storage::{ObjectLocation, failed};
 pub(super) struct Listing<'a> {
     pub(super) root: &'a ObjectLocation,
     pub(super) rule: &'a OrphanRule,
+    /// The store's time before the listing.
+    pub(super) now: DateTime<Utc>,
     /// Files that are removed whatever their age.
     pub(super) abandoned: Option<Abandoned>,
 }
@@ -39,7 +41,10 @@ impl Listing<'_> {
                 Some(Seen::Whatever | Seen::Yes) => {}
                 Some(seen) => *seen = Seen::Yes,
                 None if self.is_removable(&location, last_modified) => found.push((location, size)),
-                None => {}
+                None => {
+                    let path = PathBuf::from(format!("/{location}"));
+                    self.let_age(&path, &location, last_modified);
+                }
             }
         }
         found.sort();
@@ -62,11 +67,24 @@ impl Listing<'_> {
                     && number.parse::<u32>().is_ok()
                     && let Ok(whole) = Path::parse(whole)
                     && let Ok(modified) = entry.metadata().and_then(|file| file.modified())
-                    && self.is_removable(&whole, modified.into())
-                    && let Err(error) = std::fs::remove_file(&path)
                 {
-                    tracing::warn!(path = %path.display(), %error, "cannot delete a partial file");
+                    if !self.is_removable(&whole, modified.into()) {
+                        self.let_age(&path, &whole, modified.into());
+                    } else if let Err(error) = std::fs::remove_file(&path) {
+                        tracing::warn!(path = %path.display(), %error, "cannot delete a partial file");
+                    }
                 }
+            }
+        }
+    }
+
+    /// Gives the present time to an orphan in a folder that was written while the clock was ahead.
+    fn let_age(&self, path: &std::path::Path, location: &Path, modified: DateTime<Utc>) {
+        let is_due = modified - self.now > TimeDelta::hours(1) && self.is_ours(location);
+        if is_due && self.root.bucket.is_none() && !self.rule.dry_run {
+            let file = std::fs::File::open(path);
+            if let Err(error) = file.and_then(|file| file.set_modified(self.now.into())) {
+                tracing::warn!(path = %path.display(), %error, "cannot date an orphan from the future");
             }
         }
     }
@@ -75,7 +93,7 @@ impl Listing<'_> {
         let age = TimeDelta::from_std(self.rule.age).unwrap_or(TimeDelta::MAX);
         let name = location.filename().unwrap_or_default();
         let is_abandoned = |abandoned: &Abandoned| abandoned.includes(name, modified);
-        (Utc::now() - modified > age || self.abandoned.as_ref().is_some_and(is_abandoned))
+        (self.now - modified >= age || self.abandoned.as_ref().is_some_and(is_abandoned))
             && self.is_ours(location)
     }
 

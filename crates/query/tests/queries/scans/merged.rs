@@ -64,6 +64,16 @@ impl Table {
         files.remove(0)
     }
 
+    /// The bytes of a file in which a reader finds no checksums, as in one of an earlier release.
+    pub(super) fn without_checksums(file: &FileToRead) -> Vec<u8> {
+        let mut bytes = std::fs::read(local(file)).expect("reads");
+        for mark in [b"WSC1", b"+crc"] {
+            let at = bytes.windows(mark.len()).rposition(|at| at == mark);
+            bytes[at.expect("it has checksums")] = b'-';
+        }
+        bytes
+    }
+
     pub(super) fn engine(&self, off: &[Optimization]) -> Engine {
         let lake = Some(Arc::new(self.0.lake.clone()));
         Engine::new(Arc::new(Hot::default()), lake, LIMITS).without(off)

@@ -223,11 +223,11 @@ async fn word_index_finds_generated_ids_without_a_bloom_filter() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn word_index_with_a_flipped_bit_hides_no_row() {
+async fn word_index_with_a_flipped_bit_hides_no_row_in_a_file_without_checksums() {
     let table = Table::numbered(ROWS).await;
     let (file, pinned) = (table.file().await, table.0.lake.pin().await.unwrap());
     let footer = pinned.footer(&file.path, file.size).await.unwrap();
-    let intact = std::fs::read(local(&file)).unwrap();
+    let intact = Table::without_checksums(&file);
     let (from, length) = footer.row_group(0).columns().last().unwrap().byte_range();
     let [from, to] = [from + length, footer.row_group(1).column(0).byte_range().0];
     let buckets = usize::try_from(from).unwrap()..usize::try_from(to).unwrap();

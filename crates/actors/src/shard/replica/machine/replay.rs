@@ -63,13 +63,15 @@ impl ShardMachine {
                 if record.kind != EntryKind::Append || tail >= end {
                     continue;
                 }
-                let from = tail;
-                for (batch, ids) in open_all(&decode(&record.payload)) {
-                    if lacks_ids {
+                let (from, append) = (tail, decode(&record.payload));
+                if lacks_ids {
+                    for (batch, ids) in open_all(&append) {
                         state.remember(tail, ids, Owner::of_events(&batch));
+                        tail = tail.advanced_by(batch.header().rows);
                     }
-                    tail = tail.advanced_by(batch.header().rows);
                 }
+                let headers = append.batches.iter().flat_map(|batch| &batch.header);
+                tail = headers.fold(from, |tail, header| tail.advanced_by(header.rows));
                 let bytes = record.payload.len() as u64;
                 state.ages.push(record.lsn, from..tail, bytes);
             }

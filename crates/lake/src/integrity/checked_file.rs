@@ -1,7 +1,7 @@
-//! Reads a file in parts and, if it is Parquet, checks its structure on the way.
+//! Reads a whole file in parts, past all caches, and checks it on the way if it is Parquet.
 //!
-//! The footer and the page index are parsed, and every page is decompressed. Parquet files have no
-//! checksum, so a changed value in a well-formed page is not detected.
+//! Of a file without checksums, the footer and the page index are parsed and every page is
+//! decompressed. A changed value in a well-formed page is then not detected.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -15,6 +15,7 @@ use parquet::file::reader::{ChunkReader, Length};
 use parquet::file::serialized_reader::SerializedPageReader;
 use watershed_supervision::boxed;
 
+use crate::format::checksums::{Checksums, Found};
 use crate::storage::ObjectLocation;
 
 /// Bytes of a large file that are read with one request, unless a column chunk is longer.
@@ -32,7 +33,8 @@ pub struct CheckedFile {
     rest: Range<u64>,
     /// The content of a short file, which was read for its footer.
     whole: Option<Bytes>,
-    /// The column chunks in `rest`, in order.
+    checksums: Option<Checksums>,
+    /// Of a file without checksums, the column chunks in `rest`, in order.
     chunks: VecDeque<Chunk>,
     damage: Option<String>,
 }
@@ -59,6 +61,7 @@ impl CheckedFile {
             place,
             rest: 0..bytes,
             whole: None,
+            checksums: None,
             chunks: VecDeque::new(),
             damage: None,
         };
@@ -72,6 +75,10 @@ impl CheckedFile {
     #[must_use]
     pub fn damage(&self) -> Option<&str> {
         self.damage.as_deref()
+    }
+
+    pub(super) fn has_checksums(&self) -> bool {
+        self.checksums.is_some()
     }
 
     /// Whether all parts were returned.
@@ -94,11 +101,20 @@ impl CheckedFile {
                 _ => cut.range.end,
             };
         }
+        if let Some(checksums) = &self.checksums {
+            end = checksums.blocks_around(&(start..end)).end;
+        }
         let data = match self.whole.take() {
             Some(whole) => whole,
             None => self.read(start..end).await?,
         };
         self.rest.start = end;
+        if let Some(checksums) = &self.checksums {
+            if let Err(wrong) = checksums.verify(start, &data) {
+                self.damage.get_or_insert(wrong.to_string());
+            }
+            return Ok(data);
+        }
         let inside = self
             .chunks
             .iter()
@@ -134,6 +150,21 @@ impl CheckedFile {
         loop {
             let tail = self.read(bytes - wanted..bytes).await?;
             self.whole = (bytes <= PART_BYTES).then(|| tail.clone());
+            if self.damage.is_some() {
+                return Ok(());
+            }
+            match Checksums::find(&tail, bytes) {
+                Ok(Found::NeedsFrom(from)) if bytes - from <= CHECKED_BYTES_MAX => {
+                    wanted = bytes - from;
+                    continue;
+                }
+                Ok(Found::Checksums(found)) => self.checksums = Some(found),
+                Ok(Found::Nothing | Found::NeedsFrom(_)) => {}
+                Err(reason) => self.damage = Some(reason.to_owned()),
+            }
+            if self.checksums.is_some() || self.damage.is_some() {
+                return Ok(());
+            }
             match blocking(move || chunks(&tail, bytes)).await {
                 Ok(chunks) => self.chunks = chunks.into(),
                 Err(ParquetError::NeedMoreData(more))

@@ -28,8 +28,8 @@ fn path(size: u64) -> String {
     format!("s3://lake/{size}.parquet")
 }
 
-fn reader(files: &Files, size: u64) -> FileReader {
-    FileReader::new(files, &files.io(), &path(size), size).unwrap()
+fn reader(files: &Files, size: u64) -> StoredFile {
+    StoredFile::new(files, &files.io(), &path(size), size).unwrap()
 }
 
 async fn write(files: &Files, size: u64) {
@@ -191,7 +191,7 @@ async fn truncated_file_and_range_beyond_the_end_are_errors() {
     let bucket = Bucket::new();
     let files = bucket.uncached();
     write(&files, 100).await;
-    let longer = FileReader::new(&files, &files.io(), &path(100), 120).unwrap();
+    let longer = StoredFile::new(&files, &files.io(), &path(100), 120).unwrap();
     longer.read_range(0..10).await.unwrap_err();
     reader(&files, 100).read_range(90..101).await.unwrap_err();
 }

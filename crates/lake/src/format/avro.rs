@@ -9,9 +9,9 @@ use apache_avro::schema::RecordSchema;
 use apache_avro::{Codec, Schema};
 
 const MAGIC: &[u8] = b"Obj\x01";
-const SYNC_BYTES: usize = 16;
+pub(crate) const SYNC_BYTES: usize = 16;
 
-pub(super) enum Value<'a> {
+pub(crate) enum Value<'a> {
     Null,
     Number(i64),
     Bytes(&'a [u8]),
@@ -20,33 +20,33 @@ pub(super) enum Value<'a> {
 }
 
 impl<'a> Value<'a> {
-    pub(super) fn field(&self, name: &str) -> Option<&Self> {
+    pub(crate) fn field(&self, name: &str) -> Option<&Self> {
         let Self::Record(schema, values) = self else {
             return None;
         };
         values.get(schema.fields.iter().position(|field| field.name == name)?)
     }
 
-    pub(super) fn number<T: TryFrom<i64>>(&self) -> Option<T> {
+    pub(crate) fn number<T: TryFrom<i64>>(&self) -> Option<T> {
         match self {
             Self::Number(number) => T::try_from(*number).ok(),
             _ => None,
         }
     }
 
-    pub(super) fn bytes(&self) -> Option<&'a [u8]> {
+    pub(crate) fn bytes(&self) -> Option<&'a [u8]> {
         match self {
             Self::Bytes(bytes) => Some(bytes),
             _ => None,
         }
     }
 
-    pub(super) fn text(&self) -> Option<&'a str> {
+    pub(crate) fn text(&self) -> Option<&'a str> {
         str::from_utf8(self.bytes()?).ok()
     }
 
     /// The items of a list or the fields of a record.
-    pub(super) fn items(&self) -> &[Self] {
+    pub(crate) fn items(&self) -> &[Self] {
         match self {
             Self::List(items) | Self::Record(_, items) => items,
             _ => &[],
@@ -114,22 +114,52 @@ impl<'a> Input<'a> {
     }
 }
 
+/// The parts of a container file.
+pub(crate) struct Container<'a> {
+    header: BTreeMap<&'a [u8], &'a [u8]>,
+    /// The number of records in each block, and its bytes.
+    blocks: Vec<(i64, &'a [u8])>,
+    /// The offsets of the sync markers: after the header, and after each block.
+    pub(crate) markers: Vec<usize>,
+}
+
+impl<'a> Container<'a> {
+    pub(crate) fn parse(content: &'a [u8]) -> Option<Self> {
+        let mut file = Input(content.strip_prefix(MAGIC)?);
+        let header = BTreeMap::from_iter(file.items(|input| input.bytes().zip(input.bytes()))?);
+        let (mut blocks, mut markers) = (Vec::new(), vec![content.len() - file.0.len()]);
+        let sync = file.0.split_off(..SYNC_BYTES)?;
+        while !file.0.is_empty() {
+            blocks.push((file.long()?, file.bytes()?));
+            markers.push(content.len() - file.0.len());
+            file.0 = file.0.strip_prefix(sync)?;
+        }
+        Some(Self {
+            header,
+            blocks,
+            markers,
+        })
+    }
+
+    /// A value of the header.
+    pub(crate) fn text(&self, key: &str) -> Option<&'a str> {
+        str::from_utf8(self.header.get(key.as_bytes())?).ok()
+    }
+}
+
 /// Calls `each` with the records of a container file.
-pub(super) fn records(file: &[u8], mut each: impl FnMut(&Value<'_>) -> Option<()>) -> Option<()> {
-    let mut file = Input(file.strip_prefix(MAGIC)?);
-    let header = BTreeMap::from_iter(file.items(|input| input.bytes().zip(input.bytes()))?);
-    let text = |key: &str| str::from_utf8(header.get(key.as_bytes())?).ok();
-    let schema = Schema::parse_str(text("avro.schema")?).ok()?;
-    let codec: Codec = text("avro.codec").unwrap_or("null").parse().ok()?;
-    let sync = file.0.split_off(..SYNC_BYTES)?;
-    while !file.0.is_empty() {
-        let (count, mut block) = (file.long()?, file.bytes()?.to_vec());
+pub(crate) fn records(file: &[u8], mut each: impl FnMut(&Value<'_>) -> Option<()>) -> Option<()> {
+    let file = Container::parse(file)?;
+    let schema = Schema::parse_str(file.text("avro.schema")?).ok()?;
+    let codec: Codec = file.text("avro.codec").unwrap_or("null").parse().ok()?;
+    for (count, block) in file.blocks {
+        let mut block = block.to_vec();
         codec.decompress(&mut block).ok()?;
         let mut block = Input(&block);
         for _ in 0..count {
             each(&block.value(&schema)?)?;
         }
-        file.0 = file.0.strip_prefix(sync).filter(|_| block.0.is_empty())?;
+        block.0.is_empty().then_some(())?;
     }
     Some(())
 }
