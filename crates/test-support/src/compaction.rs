@@ -30,7 +30,7 @@ const MARKS: [&str; 3] = [
 
 pub struct World {
     dir: tempfile::TempDir,
-    catalog: Arc<SqliteCatalog>,
+    pub catalog: Arc<SqliteCatalog>,
     pub port: Arc<Port>,
     pub lake: Lake,
 }

@@ -6,6 +6,7 @@
 //! metadata file are then removed, because expiry and orphan removal must read all snapshots.
 
 mod history;
+mod lost_commit;
 mod plan;
 mod refill;
 mod row_set;
@@ -41,6 +42,7 @@ impl Lake {
     pub async fn repair<'a>(&'a self, hot: &'a dyn HotRows, epoch: Epoch) -> Result<(), LakeError> {
         let (tables, mut plans) = (self.tables().await?, Vec::new());
         for table in &tables {
+            Box::pin(table.redo_deletion()).await?;
             plans.push(table.pin().await?.plan_repair(SEARCH_TIME).await?);
         }
         // The shared table is last, so that it gets no rows that were in a tenant's own.

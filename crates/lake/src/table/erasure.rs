@@ -17,6 +17,9 @@ use crate::{EventTable, LakeError};
 /// The prefix of the table property, and of the same entry in the deletion's snapshot summary.
 const ERASED: &str = "watershed.erased.";
 
+/// The tenant of a deletion that a repair has made again. It counts as that of every tenant.
+pub(crate) const UNKNOWN: &str = "";
+
 /// The tenant is hashed, because old metadata files keep their properties.
 pub(crate) fn key(tenant: &str) -> String {
     format!("{ERASED}{:016x}", xxh3_64(tenant.as_bytes()))
@@ -40,8 +43,9 @@ pub(crate) fn expired(metadata: &TableMetadata) -> Vec<String> {
 
 /// Whether a snapshot is older than the tenant's last deletion.
 pub(crate) fn precedes(metadata: &TableMetadata, snapshot: &Snapshot, tenant: &str) -> bool {
-    let ours = key(tenant);
-    recorded(metadata).any(|(key, number)| *key == ours && snapshot.sequence_number() < number)
+    let ours = [tenant, UNKNOWN].map(key);
+    recorded(metadata)
+        .any(|(key, number)| ours.contains(key) && snapshot.sequence_number() < number)
 }
 
 /// Whether the snapshot may lack rows of its parent.
@@ -54,8 +58,9 @@ pub(crate) fn removes_rows(snapshot: &Snapshot) -> bool {
 
 /// Whether the snapshot is the deletion of another tenant's rows.
 pub(crate) fn is_of_others(snapshot: &Snapshot, tenant: &str) -> bool {
-    let (mut keys, ours) = (snapshot.summary().additional_properties.keys(), key(tenant));
-    keys.any(|key| key.starts_with(ERASED) && *key != ours)
+    let mut keys = snapshot.summary().additional_properties.keys();
+    let ours = [tenant, UNKNOWN].map(key);
+    keys.any(|key| key.starts_with(ERASED) && !ours.contains(key))
 }
 
 /// Whether rows of the tenant that the current snapshot lacks may still be readable in its history

@@ -214,6 +214,40 @@ async fn loss_of_any_metadata_of_a_deletion_brings_no_row_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn deletion_outlasts_the_loss_of_its_metadata_file_with_its_list_or_its_catalog_entry() {
+    for (last, loses_list) in [Step::DeleteActor, Step::DeleteHour]
+        .into_iter()
+        .flat_map(|last| [(last, true), (last, false)])
+    {
+        let mut table = Box::pin(Table::after(&[Step::Append, Step::Append], 3)).await;
+        let all = content(&table.world.table().await).await;
+        Box::pin(table.take(last)).await;
+        let now = table.world.table().await;
+        let (before, metadata) = (content(&now).await, now.metadata());
+        assert!(before.len() < all.len());
+        let remove = |file: &str| fs::remove_file(file.trim_start_matches("file://")).unwrap();
+        remove(now.metadata_location().unwrap());
+        if loses_list {
+            remove(metadata.current_snapshot().unwrap().manifest_list());
+        } else {
+            let (earlier, ident) = (metadata.metadata_log().last().unwrap(), now.identifier());
+            let (catalog, namespace) = (&table.world.catalog, ident.namespace().to_string());
+            let set = catalog.set_location(&namespace, ident.name(), &earlier.metadata_file);
+            set.await.unwrap();
+        }
+        let plan = Box::pin(table.repair(&TRIMMED)).await;
+        let now = table.world.table().await;
+        assert!(
+            content(&now).await == before,
+            "{last:?} {loses_list} {plan}"
+        );
+        let mut properties = now.metadata().properties().keys();
+        assert!(properties.any(|key| key.starts_with("watershed.erased.")));
+        Box::pin(table.assert_healthy()).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn loss_of_the_only_snapshot_is_repaired_from_the_data_files() {
     let steps = [Step::Append, Step::Abandon, Step::Compact, Step::Expire];
     Box::pin(Table::check(&steps, 4, false)).await;

@@ -29,6 +29,15 @@ pub(super) struct History {
     pub(super) broken: Vec<i64>,
 }
 
+/// The changes in a commit's manifests.
+#[derive(Debug, Default)]
+pub(super) struct Changed {
+    pub(super) removed: BTreeSet<String>,
+    pub(super) removed_rows: u64,
+    pub(super) added_rows: u64,
+    pub(super) written_ms: i64,
+}
+
 impl History {
     pub(super) async fn read(pinned: &Pinned) -> Result<Self, LakeError> {
         let (table, mut history, mut places) = (&pinned.table, Self::default(), BTreeMap::new());
@@ -100,16 +109,15 @@ impl History {
         paths(self.manifests.iter())
     }
 
-    /// The files that a snapshot with a lost list has removed, from the manifests that no list names.
-    pub(super) async fn removed_by(
+    /// The changes in the manifests that no list names, by snapshot.
+    pub(super) async fn unlisted(
         &self,
         pinned: &Pinned,
-        snapshot: i64,
-    ) -> Result<BTreeSet<String>, LakeError> {
+    ) -> Result<BTreeMap<i64, Changed>, LakeError> {
         let known = BTreeSet::from_iter(self.manifests.iter().map(|it| &it.0.manifest_path));
-        let (io, mut removed) = (pinned.table.file_io(), BTreeSet::new());
+        let (io, mut commits) = (pinned.table.file_io(), BTreeMap::<_, Changed>::new());
         let folder = format!("{}/metadata", pinned.location());
-        for (path, _) in list_folder(&pinned.files, io, &folder).await? {
+        for (path, stored) in list_folder(&pinned.files, io, &folder).await? {
             if !path.ends_with(".avro") || is_list(&path) || known.contains(&path) {
                 continue;
             }
@@ -118,16 +126,24 @@ impl History {
                 content => content?,
             };
             avro::records(&content, |entry| {
-                if entry.field("status")?.number() == Some(ManifestStatus::Deleted as i32)
-                    && entry.field("snapshot_id")?.number() == Some(snapshot)
-                {
-                    let file = entry.field("data_file")?.field("file_path")?;
-                    removed.insert(file.text()?.to_owned());
+                let (file, status) = (entry.field("data_file")?, entry.field("status")?.number());
+                let rows: u64 = file.field("record_count")?.number()?;
+                // Another engine may leave it to the list.
+                let Some(snapshot) = entry.field("snapshot_id")?.number() else {
+                    return Some(());
+                };
+                let commit = commits.entry(snapshot).or_default();
+                commit.written_ms = stored.last_modified.timestamp_millis();
+                if status == Some(ManifestStatus::Deleted as i32) {
+                    (commit.removed).insert(file.field("file_path")?.text()?.to_owned());
+                    commit.removed_rows += rows;
+                } else if status == Some(ManifestStatus::Added as i32) {
+                    commit.added_rows += rows;
                 }
                 Some(())
             });
         }
-        Ok(removed)
+        Ok(commits)
     }
 }
 

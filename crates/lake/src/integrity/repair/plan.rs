@@ -144,8 +144,9 @@ impl Plan {
                 Operation::Replace if unread.len() == 1 => continue,
                 Operation::Append => {}
                 _ if unread.len() == 1 => {
-                    let removed = (self.history).removed_by(&self.pinned, snapshot.snapshot_id());
-                    let removed = removed.await?;
+                    let mut commits = self.history.unlisted(&self.pinned).await?;
+                    let commit = commits.remove(&snapshot.snapshot_id());
+                    let removed = commit.unwrap_or_default().removed;
                     if removed.len() as u64 != count(snapshot, "deleted-data-files").unwrap_or(0) {
                         return Ok(Some(anything));
                     }

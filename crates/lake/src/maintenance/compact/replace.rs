@@ -95,11 +95,20 @@ impl Next {
             // The commit dates it.
             .with_timestamp_ms(0)
             .build();
+        Self::new(table, snapshot, changes.properties.clone())
+    }
+
+    /// The commit of a snapshot, and of these properties of the table.
+    pub(crate) fn new(
+        parent: &Table,
+        snapshot: Snapshot,
+        properties: HashMap<String, String>,
+    ) -> Result<Self, LakeError> {
         Ok(Self {
             snapshot,
-            parent: table.clone(),
-            properties: changes.properties.clone(),
-            retention: main_retention(metadata)?
+            parent: parent.clone(),
+            properties,
+            retention: main_retention(parent.metadata())?
                 .unwrap_or(SnapshotRetention::branch(None, None, None)),
         })
     }
