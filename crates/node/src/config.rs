@@ -460,7 +460,7 @@ impl Config {
 
     /// The settings as a TOML file.
     #[must_use]
-    pub fn to_toml(&self) -> String {
+    fn to_toml(&self) -> String {
         toml::to_string(self).expect("invariant: settings are TOML")
     }
 }

@@ -99,10 +99,12 @@ fn settings_page_is_current() {
         .arg("config")
         .env_clear()
         .output();
-    let defaults: Table = String::from_utf8(output.unwrap().stdout)
-        .unwrap()
-        .parse()
-        .unwrap();
+    let printed = String::from_utf8(output.unwrap().stdout).unwrap();
+    let lines = printed.lines().map(|line| match line.split_once('=') {
+        Some((name, _)) if line.ends_with("# auto") => format!("{name}= 'auto'\n"),
+        _ => format!("{line}\n"),
+    });
+    let defaults: Table = String::from_iter(lines).parse().unwrap();
     let source = read(&[
         "crates/node/src/config.rs",
         "crates/node/src/config",

@@ -107,5 +107,5 @@ impl Flags {
 
 /// `watershed config`.
 pub(crate) fn print(flags: &Flags) -> Result<(), Failure> {
-    Ok(out::data(&flags.load()?.to_toml())?)
+    Ok(out::data(&flags.load()?.effective_toml())?)
 }

@@ -129,6 +129,30 @@ impl Config {
         let limit_bytes = watershed_memory::process_limit_bytes();
         MemoryPlan::new(self, limit_bytes.unwrap_or(ASSUMED_LIMIT_BYTES))
     }
+
+    /// The settings as TOML in which every size is a number. A comment marks those that are `auto`.
+    #[must_use]
+    pub fn effective_toml(&self) -> String {
+        let (plan, mut sized) = (self.memory(), self.clone());
+        for (setting, bytes) in [
+            (&mut sized.archive_bytes, plan.archive_bytes),
+            (&mut sized.lake.compaction_memory, plan.compaction_bytes),
+            (&mut sized.lake.cache, plan.cache_bytes(Cache::Lake)),
+            (&mut sized.lake.state_cache, plan.cache_bytes(Cache::States)),
+            (&mut sized.promql.cache, plan.cache_bytes(Cache::Series)),
+            (
+                &mut sized.persons.link_memory,
+                plan.cache_bytes(Cache::Links),
+            ),
+        ] {
+            setting.0.get_or_insert(bytes);
+        }
+        let (given, sized) = (self.to_toml(), sized.to_toml());
+        let lines = given.lines().zip(sized.lines());
+        let ends =
+            lines.flat_map(|(given, line)| [line, if given == line { "\n" } else { " # auto\n" }]);
+        ends.collect()
+    }
 }
 
 #[cfg(test)]
@@ -202,6 +226,21 @@ mod tests {
         assert_eq!(caches_mib(&plan), [23, 11, 5, 23]);
         let warning = plan.warning().unwrap();
         assert!(warning.contains("1342 MiB of memory, but the limit is 1024 MiB"));
+    }
+
+    #[test]
+    fn printed_sizes_are_numbers_and_give_the_same_plan() {
+        let config = Config::default();
+        let printed = config.effective_toml();
+        let values: Value = toml::from_str(&printed).unwrap();
+        for name in sizes("", &values) {
+            let value = name.split('.').fold(&values, |table, key| &table[key]);
+            assert_ne!(value.as_str(), Some(AutoSize::AUTO), "{name}");
+        }
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, printed).unwrap();
+        let read = Config::merge(Some(file.path()), [], []).unwrap();
+        assert_eq!(read.memory(), config.memory());
     }
 
     /// The names of the settings that are sizes.
