@@ -17,7 +17,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use watershed_access::Refusal;
 use watershed_actors::{Node, ShardHandle};
-use watershed_hot::ScanRequest;
+use watershed_hot::{ScanRequest, lost_batch};
 use watershed_lake::backup::{CheckedFile, Export, ExportedFile};
 use watershed_lake::integrity::archived_below;
 use watershed_lake::{Lake, Pinned};
@@ -139,11 +139,11 @@ impl Job {
             let from = shared.map_or(Seq::FIRST, |shared| {
                 archived_below(&shared.watermark, shard.id())
             });
-            let sent = self
+            let (sent, events) = self
                 .shard(shard, from, end)
                 .await
                 .with_context(|| format!("shard {}", shard.id()))?;
-            manifest.events += sent.to_seq_exclusive - sent.from_seq;
+            manifest.events += events;
             manifest.shards.push(sent);
         }
         if let Some(shared) = shared {
@@ -248,15 +248,16 @@ impl Job {
         anyhow::bail!("dead letters keep changing; try again later")
     }
 
+    /// Also returns the number of events, which leaves out the positions of those that were given up.
     async fn shard(
         &mut self,
         shard: &ShardHandle,
         mut from: Seq,
         end: Positions,
-    ) -> anyhow::Result<manifest::Shard> {
+    ) -> anyhow::Result<(manifest::Shard, u64)> {
         anyhow::ensure!(from <= end.tail(), "the lake is ahead of it");
         let (mut next, mut segments, mut segment) = (from, Vec::new(), LogAppend::default());
-        let (mut bytes, mut expired) = (0, end.expired());
+        let (mut bytes, mut events, mut expired) = (0, 0, end.expired());
         while next < end.tail() {
             let request = ScanRequest {
                 to_seq_exclusive: end.tail(),
@@ -268,18 +269,28 @@ impl Job {
             if start > next {
                 // The backup begins after the expired events, even if it has read some of them.
                 (from, next, expired, bytes) = (start, start, start, 0);
-                (segments, segment) = Default::default();
+                (segments, segment, events) = Default::default();
                 continue;
             }
-            anyhow::ensure!(
-                !page.blocks.is_empty(),
-                "the log has no events at position {next}"
-            );
-            for (first, batch) in page.blocks {
-                anyhow::ensure!(first == next, "no batch starts at position {next}");
-                next = first.advanced_by(batch.header().rows);
-                bytes += batch.body().len();
-                segment.batches.push(batch.seal());
+            anyhow::ensure!(page.next > next, "the log has no events at position {next}");
+            let (mut blocks, page_end) = (page.blocks.iter().peekable(), page.next.min(end.tail()));
+            while next < page_end {
+                let (batch, rows) = match blocks.next_if(|(first, _)| *first == next) {
+                    Some((_, batch)) => {
+                        events += u64::from(batch.header().rows);
+                        (batch.seal(), batch.header().rows)
+                    }
+                    // No scan returns the placeholders of events that were given up.
+                    None => {
+                        let until = blocks.peek().map_or(page_end, |(first, _)| *first);
+                        anyhow::ensure!(until > next, "no batch starts at position {next}");
+                        let rows = u32::try_from(until.0 - next.0).unwrap_or(u32::MAX);
+                        (lost_batch(rows), rows)
+                    }
+                };
+                next = next.advanced_by(rows);
+                bytes += batch.body.len();
+                segment.batches.push(batch);
                 if bytes >= CHUNK_BYTES || next == end.tail() {
                     let label = format!("shard-{}-{next}.events", shard.id());
                     segments.push(
@@ -291,13 +302,14 @@ impl Job {
             }
         }
         let ids = shard.recent_ids(from).await?.encode_to_vec();
-        Ok(manifest::Shard {
+        let sent = manifest::Shard {
             from_seq: from.0,
             to_seq_exclusive: next.0,
             segments,
             expired_seq: (expired > Seq::FIRST).then_some(expired.min(from).0),
             ids: self.small(RECENT_IDS, ids.into()).await?,
-        })
+        };
+        Ok((sent, events))
     }
 
     async fn table(&mut self, table: &Export, backup: &mut Manifest) -> anyhow::Result<()> {

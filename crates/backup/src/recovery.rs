@@ -171,6 +171,7 @@ async fn watermarks(lake: Option<&Lake>) -> anyhow::Result<Watermarks> {
     Ok(Watermarks {
         shared: lake.watermark().await?,
         highest: lake.highest_watermark().await?,
+        written_us: lake.pin().await?.written_us(),
     })
 }
 

@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use prost::Message as _;
-use watershed_actors::seed::{SeededLog, shard_file};
+use watershed_actors::seed::{SeededLog, ShardStart, shard_file};
+use watershed_hot::{is_lost, lost_batch};
 use watershed_lake::integrity::archived_below;
 use watershed_lake::{Lake, Watermark};
 use watershed_schema::proto::{ControlState, DeadLetter, LogAppend, RecentIds, RestoredBackup};
@@ -18,7 +19,7 @@ use watershed_supervision::boxed;
 
 use crate::control_copy::{ControlCopy, Version, copied_part};
 use crate::founder::{Founder, NODE};
-use crate::manifest::{Manifest, RECENT_IDS, Summary};
+use crate::manifest::{Manifest, RECENT_IDS, Summary, time_of};
 use crate::repository::Repository;
 
 pub use files::{RestoredFiles, restore_files};
@@ -147,10 +148,12 @@ impl Job<'_> {
         };
         let (mut watermark, mut highest, mut dead_letters) =
             (Watermark::new(), Watermark::new(), Vec::new());
+        let mut arrived_us = time_of(self.backup_id).map_or(0, policies::millis) * 1_000;
         if let Some(lake) = &lake {
             lake.prepare().await?;
             let shared = lake.pin().await?;
             if keep_lake {
+                arrived_us = arrived_us.max(shared.written_us());
                 let uuid = shared.table.metadata().uuid().to_string();
                 anyhow::ensure!(
                     self.manifest.table_uuid == Some(uuid),
@@ -182,6 +185,7 @@ impl Job<'_> {
                 shard,
                 archived_below(&watermark, shard),
                 archived_below(&highest, shard),
+                arrived_us,
                 own,
             )
             .await
@@ -281,6 +285,7 @@ impl Job<'_> {
         id: ShardId,
         archived: Seq,
         start: Seq,
+        arrived_us: i64,
         dead_letters: Vec<DeadLetter>,
     ) -> anyhow::Result<()> {
         let shard = &self.manifest.shards[usize::from(id.0)];
@@ -299,9 +304,12 @@ impl Job<'_> {
         let mut log = SeededLog::shard(
             &shard_file(&self.config.data_dir.join("shards"), id),
             NODE,
-            archived,
-            expired,
-            start,
+            ShardStart {
+                archived,
+                expired,
+                next_seq: start,
+                arrived_us,
+            },
             dead_letters,
             is_recent.then(|| RecentIds::decode(&*ids)).transpose()?,
         )?;
@@ -313,6 +321,12 @@ impl Job<'_> {
             let mut batches = Vec::new();
             for batch in LogAppend::decode(self.repository.read(segment).await?)?.batches {
                 let first = next;
+                if let Some(header) = batch.header.as_ref().filter(|header| is_lost(header)) {
+                    next = first.advanced_by(header.rows);
+                    let rows = u32::try_from(next.0.saturating_sub(first.max(start).0))?;
+                    batches.extend((rows > 0).then(|| lost_batch(rows)));
+                    continue;
+                }
                 next = first.advanced_by(watershed_schema::EventBatch::open(&batch)?.header().rows);
                 anyhow::ensure!(
                     first >= start || next <= start,
@@ -320,9 +334,7 @@ impl Job<'_> {
                 );
                 batches.extend((first >= start).then_some(batch));
             }
-            if !batches.is_empty() {
-                log.append(batches)?;
-            }
+            log.append(&batches)?;
         }
         anyhow::ensure!(
             next.0 == shard.to_seq_exclusive,

@@ -126,6 +126,13 @@ impl Pinned {
         snapshot.map_or(0, |snapshot| snapshot.sequence_number())
     }
 
+    /// The time of the table's last commit, or a later one.
+    #[must_use]
+    pub fn written_us(&self) -> i64 {
+        let written_ms = self.table.metadata().last_updated_ms();
+        written_ms.saturating_mul(1_000)
+    }
+
     /// The table's location, without a slash at its end.
     pub(crate) fn location(&self) -> &str {
         self.table.metadata().location().trim_end_matches('/')

@@ -55,9 +55,21 @@ async fn assert_all_but(client: &Client, lost: Range<u64>, end: u64) {
     assert_eq!((gaps, events), (Vec::from_iter(lost), kept));
 }
 
-/// Checks the node, sends one more request, and checks again when all has left the hot tier.
+/// A backup has the node's events at their positions, and its restored node archives them.
+async fn assert_backed_up(server: &Server, data: &str) {
+    let stored = damage::stored(&server.client().await).await;
+    let [backups, restored] = ["backups", "restored"].map(|name| format!("{data}-{name}"));
+    assert_eq!(backup(server, &[&backups], &[])["events"], stored.len());
+    watershed(0, &["restore", &backups, "--data-dir", &restored], &[]);
+    let server = start(&restored, &[]);
+    until_archived(&server).await;
+    assert_eq!(damage::stored(&server.client().await).await, stored);
+}
+
+/// Checks the node and its backup, sends one more request, and checks again when all has left the hot tier.
 async fn assert_goes_on(server: Server, data: &str, lost: Range<u64>, requests: u64) {
     let (client, end) = (server.client().await, ids(0..requests + 1).end);
+    assert_backed_up(&server, data).await;
     damage::send(&client, requests..requests + 1).await;
     assert_all_but(&client, lost.clone(), end).await;
     server.kill();

@@ -59,6 +59,7 @@ impl LakeEnds for Watermarks {
         Ok(Some(LakeEnd {
             shared: archived_below(&pinned.watermark, shard),
             highest: archived_below(&lake.highest_watermark().await?, shard),
+            written_us: pinned.written_us(),
             is_adopted,
         }))
     }

@@ -94,6 +94,8 @@ pub struct Watermarks {
     pub shared: Watermark,
     /// The highest of any table.
     pub highest: Watermark,
+    /// The time of the last commit.
+    pub written_us: i64,
 }
 
 /// The logs that a recovery continues from.

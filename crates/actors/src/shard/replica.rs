@@ -9,7 +9,7 @@ pub(crate) mod dedupe;
 mod entry;
 mod error;
 pub(crate) mod fences;
-mod horizon;
+pub(crate) mod horizon;
 pub(crate) mod machine;
 mod recent;
 mod trim;

@@ -7,13 +7,14 @@ use bytes::Bytes;
 use prost::Message as _;
 use watershed_cluster::Seed;
 pub use watershed_cluster::check_minimum;
-use watershed_hot::{Base, Done, End, HotError, Options, Store};
+use watershed_hot::{Base, Done, End, HotError, Options, Store, is_lost};
 use watershed_schema::proto::{
     ControlState, DeadLetter, LogAppend, RecentIds, SealedBatch, ShardSnapshot, Staged,
 };
 use watershed_schema::{EntryKind, LogRecord, Lsn, NodeId, Seq, ShardId, Term};
 
 use crate::shard::raft_store::SAVED_IDS;
+use crate::shard::replica::horizon::Horizon;
 
 /// The message for a log that cannot be opened, although no damage was found in it.
 #[must_use]
@@ -42,6 +43,19 @@ pub fn control_file(folder: &Path) -> PathBuf {
     folder.join("control.db")
 }
 
+/// The place at which a new log continues a shard.
+#[derive(Clone, Copy, Debug)]
+pub struct ShardStart {
+    /// The lake's watermark. If it is below `next_seq`, the first commit moves it up.
+    pub archived: Seq,
+    /// The events before it are in no tier.
+    pub expired: Seq,
+    /// The first position of the new log.
+    pub next_seq: Seq,
+    /// A time by which the earlier events had arrived. This machine's clock may be behind it.
+    pub arrived_us: i64,
+}
+
 /// A new log whose only voter is one node. All methods block until the data is durable.
 pub struct SeededLog {
     store: Store,
@@ -61,24 +75,21 @@ impl SeededLog {
         )
     }
 
-    /// Creates a shard's log that continues at `next_seq`. The lake's watermark is `archived`; if it
-    /// is lower, the first commit moves it up to `next_seq`. Events before `expired` are in no tier.
+    /// Creates a shard's log.
     ///
     /// # Errors
     /// When the file cannot be written.
     pub fn shard(
         file: &Path,
         node: NodeId,
-        archived: Seq,
-        expired: Seq,
-        next_seq: Seq,
+        start: ShardStart,
         dead_letters: Vec<DeadLetter>,
         ids: Option<RecentIds>,
     ) -> Result<Self, HotError> {
-        let state = shard_state(archived, expired, next_seq, dead_letters, ids);
+        let state = shard_state(start, dead_letters, ids);
         Self::create(
             file,
-            Seed::new(node, next_seq, state.encode_to_vec().into()),
+            Seed::new(node, start.next_seq, state.encode_to_vec().into()),
         )
     }
 
@@ -111,15 +122,20 @@ impl SeededLog {
         })
     }
 
-    /// Appends events to a shard's log.
+    /// Appends events to a shard's log. Each placeholder among them gets an entry of its own.
     ///
     /// # Errors
     /// When the file cannot be written.
-    pub fn append(&mut self, batches: Vec<SealedBatch>) -> Result<(), HotError> {
-        self.add(
-            EntryKind::Append,
-            LogAppend { batches }.encode_to_vec().into(),
-        )
+    pub fn append(&mut self, batches: &[SealedBatch]) -> Result<(), HotError> {
+        let has_events = |batch: &SealedBatch| !batch.header.as_ref().is_some_and(is_lost);
+        for batches in batches.chunk_by(|a, b| has_events(a) && has_events(b)) {
+            let batches = batches.to_vec();
+            self.add(
+                EntryKind::Append,
+                LogAppend { batches }.encode_to_vec().into(),
+            )?;
+        }
+        Ok(())
     }
 
     pub(crate) fn add(&mut self, kind: EntryKind, payload: Bytes) -> Result<(), HotError> {
@@ -142,14 +158,13 @@ impl SeededLog {
     }
 }
 
-/// The state of a shard that continues at `next_seq`; see [`SeededLog::shard`].
+/// The first state of a new log.
 pub(crate) fn shard_state(
-    archived: Seq,
-    expired: Seq,
-    next_seq: Seq,
+    start: ShardStart,
     dead_letters: Vec<DeadLetter>,
     ids: Option<RecentIds>,
 ) -> ShardSnapshot {
+    let (archived, next_seq) = (start.archived, start.next_seq);
     let gap = (archived < next_seq).then(|| Staged {
         from_seq_inclusive: archived.0,
         to_seq_exclusive: next_seq.0,
@@ -162,7 +177,8 @@ pub(crate) fn shard_state(
         staged: gap.into_iter().collect(),
         dead_letters,
         ids,
-        expired_seq: expired.0,
+        expired_seq: start.expired.0,
+        horizon: Some(Horizon::arrived_by(next_seq, start.arrived_us).0),
         ..ShardSnapshot::default()
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::Context as _;
-use watershed_actors::seed::{SeededLog, shard_file};
+use watershed_actors::seed::{SeededLog, ShardStart, shard_file};
 use watershed_lake::integrity::archived_below;
 use watershed_lake::{Lake, Pinned};
 use watershed_schema::proto::DeadLetter;
@@ -64,9 +64,12 @@ pub async fn restore_from_lake(mut config: Settings) -> anyhow::Result<RestoredF
         SeededLog::shard(
             &shard_file(&config.data_dir.join("shards"), shard),
             NODE,
-            archived_below(&shared.watermark, shard),
-            Seq::FIRST,
-            archived_below(&highest, shard),
+            ShardStart {
+                archived: archived_below(&shared.watermark, shard),
+                expired: Seq::FIRST,
+                next_seq: archived_below(&highest, shard),
+                arrived_us: shared.written_us(),
+            },
             own.cloned().collect(),
             None,
         )?;

@@ -185,3 +185,23 @@ async fn new_key_during_a_jump_removes_no_other() {
     clock.set_offset_seconds(0).unwrap();
     assert_contains(&watershed(0, &["keys", "list"], &operator), "earlier");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn new_log_under_a_clock_that_is_behind_hides_no_archived_event() {
+    let (root, clock) = (Root::new(), Clock::new().unwrap());
+    let [data, backups, restored] = ["data", "backups", "restored"].map(|name| root.path(name));
+    let server = start(&data, &[]);
+    track_and_archive(&server, 0..10).await;
+    backup(&server, &[&backups], &[]);
+    stop(server);
+    remove_database(&format!("{data}/shards/shard-0.db"));
+
+    clock.set_offset_seconds(-10 * DAY).unwrap();
+    let behind = with(&clock, &[]);
+    watershed(0, &["restore", &backups, "--data-dir", &restored], &behind);
+    let since = (chrono::Utc::now() - chrono::Duration::hours(1)).to_rfc3339();
+    for folder in [restored, data] {
+        let recent = format!("events WHERE timestamp > '{since}'");
+        assert_eq!(count(&start(&folder, &behind), &recent).await, 10);
+    }
+}

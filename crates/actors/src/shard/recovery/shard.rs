@@ -16,7 +16,7 @@ use super::{Newest, Survivor, Watermarks, copy_log, is_damaged, log, open, set_a
 use crate::Backlog;
 use crate::shard::replica::machine::{Committed, ShardMachine};
 use crate::shard::salvage::{LakeEnd, Remains};
-use crate::shard::seed::{SeededLog, shard_file};
+use crate::shard::seed::{SeededLog, ShardStart, shard_file};
 
 #[derive(Debug)]
 struct StoredShard {
@@ -85,6 +85,7 @@ pub struct ShardPlan {
     /// The watermark of the shared table, and the highest of any table.
     shared: Seq,
     highest: Seq,
+    written_us: i64,
 }
 
 impl ShardPlan {
@@ -115,6 +116,7 @@ impl ShardPlan {
             damaged: None,
             shared: archived_below(&lake.shared, shard),
             highest: archived_below(&lake.highest, shard),
+            written_us: lake.written_us,
         };
         if !plan.is_complete() {
             let mut reach = plan.next_seq();
@@ -183,6 +185,7 @@ impl ShardPlan {
             let lake = LakeEnd {
                 shared: self.shared,
                 highest: self.highest,
+                written_us: self.written_us,
                 is_adopted: true,
             };
             let rebuilt = Remains::rebuild(&damaged.file, &file, target.node, Some(lake));
@@ -197,9 +200,12 @@ impl ShardPlan {
             return SeededLog::shard(
                 &file,
                 target.node,
-                self.shared,
-                Seq::FIRST,
-                self.highest,
+                ShardStart {
+                    archived: self.shared,
+                    expired: Seq::FIRST,
+                    next_seq: self.highest,
+                    arrived_us: self.written_us,
+                },
                 dead_letters.unwrap_or_default(),
                 None,
             )

@@ -17,15 +17,21 @@ const BOUNDS_MAX: usize = 256;
 const STEP_EVENTS: u32 = 1 << 16;
 
 #[derive(Clone, Debug)]
-pub(crate) struct Horizon(pub(super) proto::Horizon);
+pub(crate) struct Horizon(pub(crate) proto::Horizon);
 
 impl Horizon {
     /// For events of which only the limit that ingestion enforces is known.
     pub(super) fn unknown(below: Seq) -> Self {
+        Self::arrived_by(below, 0)
+    }
+
+    /// The same for events that may have arrived after the time of this machine's clock.
+    pub(crate) fn arrived_by(below: Seq, at_us: i64) -> Self {
+        let newest_us = now_us().max(at_us).saturating_add(FUTURE_MICROS_MAX);
         Self(proto::Horizon {
             below_seq: below.0,
             bounds: Vec::new(),
-            others_us: (below > Seq::FIRST).then(|| now_us() + FUTURE_MICROS_MAX),
+            others_us: (below > Seq::FIRST).then_some(newest_us),
         })
     }
 

@@ -18,7 +18,7 @@ use super::{Readable, Remains, batches_of};
 use crate::Backlog;
 use crate::shard::replica::dedupe::Dedupe;
 use crate::shard::replica::machine::{Committed, ShardMachine, State};
-use crate::shard::seed::{SeededLog, shard_state};
+use crate::shard::seed::{SeededLog, ShardStart, shard_state};
 
 /// The events of one new entry, unless a batch is larger.
 const ENTRY_BYTES: usize = 1 << 20;
@@ -32,6 +32,8 @@ pub(crate) struct LakeEnd {
     pub(crate) shared: Seq,
     /// The highest in any table.
     pub(crate) highest: Seq,
+    /// The time of the last commit.
+    pub(crate) written_us: i64,
     /// Whether to continue even if the lake lacks events that were archived.
     pub(crate) is_adopted: bool,
 }
@@ -101,6 +103,7 @@ impl Remains {
         let lake = lake.unwrap_or(LakeEnd {
             shared: archived,
             highest: archived,
+            written_us: 0,
             is_adopted: false,
         });
         if lake.shared < archived && !lake.is_adopted {
@@ -124,7 +127,7 @@ impl Remains {
             lacks_state: remains.lacks_state,
             had_entries: remains.readable.end.next_lsn > Lsn(0),
         };
-        let snapshot = snapshot(&state, lake.shared, start, &loss).encode_to_vec();
+        let snapshot = snapshot(&state, lake, start, &loss).encode_to_vec();
         let mut end = remains.readable.end;
         end.next_seq = start;
         let mut log = SeededLog::continued(&replacement.new_file(), node, end, snapshot.into())?;
@@ -210,7 +213,7 @@ fn fence_of(record: &LogRecord) -> Option<Archived> {
 }
 
 /// The state before the event `start`, with all lost ranges.
-fn snapshot(state: &State, watermark: Seq, start: Seq, loss: &Loss) -> ShardSnapshot {
+fn snapshot(state: &State, lake: LakeEnd, start: Seq, loss: &Loss) -> ShardSnapshot {
     let earlier = state.dead_letters.iter();
     let earlier = earlier.filter(|one| one.to_seq_exclusive <= start.0);
     let ids = state.recent_ids(Lsn(u64::MAX), state.positions.tail(), u64::MAX);
@@ -226,9 +229,12 @@ fn snapshot(state: &State, watermark: Seq, start: Seq, loss: &Loss) -> ShardSnap
         lake_change: Some(state.lake_change.into()),
         lost,
         ..shard_state(
-            watermark,
-            state.positions.expired(),
-            start,
+            ShardStart {
+                archived: lake.shared,
+                expired: state.positions.expired(),
+                next_seq: start,
+                arrived_us: lake.written_us,
+            },
             earlier.cloned().collect(),
             Some(Dedupe::for_backup(&ids, start)),
         )
@@ -280,15 +286,12 @@ impl Copied<'_> {
 
     /// Writes the batches, and then placeholders up to `end`.
     fn write_upto(&mut self, end: Seq) -> Result<(), HotError> {
-        if !self.batches.is_empty() {
-            self.log.append(std::mem::take(&mut self.batches))?;
-            self.bytes = 0;
-        }
         while self.next < end {
             let rows = u32::try_from(end.0 - self.next.0).unwrap_or(u32::MAX);
-            self.log.append(vec![lost_batch(rows)])?;
+            self.batches.push(lost_batch(rows));
             self.next = self.next.advanced_by(rows);
         }
-        Ok(())
+        self.bytes = 0;
+        self.log.append(&std::mem::take(&mut self.batches))
     }
 }
