@@ -37,6 +37,7 @@ const NEEDS_SETUP: &[(&str, &str)] = &[
     ("0-32769-65537", "dead_letters"),
     ("--table events_", "own_tables"),
     ("s3://", "storage"),
+    ("/watershed --files", "lake_damage"),
     ("3kTq9ZbX0aLm", "access"),
     ("demo --shop", "console"),
     ("events_at(", "lake_contents"),

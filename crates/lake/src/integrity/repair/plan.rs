@@ -35,7 +35,7 @@ pub struct Plan {
     pub(super) kept: Vec<Entry>,
     /// The data files that are given up, with the reason.
     pub(super) lost: Vec<(Entry, String)>,
-    /// The rows of lost metadata whose files were not found, or not told apart from deleted ones.
+    /// The rows of lost metadata whose files were not found, or may be deleted ones.
     /// `None` if their number is lost too.
     pub(super) unfound_rows: Option<u64>,
     found_files: usize,

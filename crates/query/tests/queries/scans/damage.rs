@@ -17,13 +17,15 @@ const QUERIES: [&str; 3] = [
     "SELECT id FROM events WHERE has_word(log_message, 'req100')",
 ];
 
-/// The last 100 rows are another tenant's.
+/// The last 100 rows are another tenant's. No query reads `db_statement`.
 async fn table() -> Table {
     let mut random = Rng::with_seed(1);
     Table::new(500, |n, row| {
         row.str(Column::LogMessage, &format!("Request req{n} failed"));
         row.str(Column::ActorId, &format!("user {n}"));
         row.float(Column::DurationMs, random.f64());
+        let unread = String::from_iter((0..200).map(|_| random.alphanumeric()));
+        row.str(Column::DbStatement, &unread);
         let json = format!(r#"{{"order":"{:x}"}}"#, random.u128(..));
         row.json(Column::Attributes, &json);
     })
@@ -67,7 +69,7 @@ async fn thousand_flipped_bits_give_no_wrong_row() {
         let verified = pinned.verify(&file.path, file.size).await;
         assert!(matches!(verified, Err(LakeError::Damaged(_))), "byte {at}");
     }
-    assert!((500..1_000).contains(&errors), "{errors}");
+    assert!((300..1_000).contains(&errors), "{errors}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -79,10 +81,12 @@ async fn file_without_checksums_is_read_and_named_when_it_cannot_be_decoded() {
     assert_eq!(run(&table, QUERIES[0]).await.unwrap(), right);
     let pinned = table.0.lake.pin().await.unwrap();
     let footer = pinned.footer(&file.path, file.size).await.unwrap();
-    let mut columns = footer.row_group(0).columns().iter();
-    let chunk = columns.find(|chunk| chunk.column_descr().name() == "log_message");
-    let start = usize::try_from(chunk.unwrap().byte_range().0).unwrap();
-    bytes[start + 10..start + 200].fill(0xff);
+    let chunks = footer.row_groups().iter().flat_map(|group| group.columns());
+    for chunk in chunks.filter(|chunk| chunk.column_descr().name() == "log_message") {
+        let (start, length) = chunk.byte_range();
+        let [start, length] = [start, length].map(|at| usize::try_from(at).unwrap());
+        bytes[start..][..length].fill(0xff);
+    }
     fs::write(local(&file), &bytes).unwrap();
     let in_condition = "SELECT id FROM events WHERE log_message LIKE '%req1%'";
     for sql in [QUERIES[0], in_condition] {

@@ -141,7 +141,7 @@ async fn spans(theirs: u32) -> Table {
 #[tokio::test(flavor = "multi_thread")]
 async fn derived_columns_replace_their_source_in_conditions_groups_and_aggregates() {
     for theirs in [ROWS, 400] {
-        let (intact, destroyed) = (spans(theirs).await, spans(theirs).await);
+        let (intact, destroyed) = (spans(theirs).await, spans(theirs).await.unchecked().await);
         (destroyed.destroy(&[Column::Attributes, Column::Data, Column::LogMessage])).await;
         let (plain, off) = (
             intact.engine(Optimization::ALL),

@@ -74,6 +74,16 @@ impl Table {
         bytes
     }
 
+    /// The table with such a file. A test can then destroy a part to show that it is not decoded: a
+    /// checksum would also cover its neighbours.
+    pub(super) async fn unchecked(mut self) -> Self {
+        let file = self.file().await;
+        std::fs::write(local(&file), Self::without_checksums(&file)).expect("writes");
+        let files = Files::default().with_row_group_rows(GROUP_ROWS);
+        self.0.lake = open_with(&self.0.dir, files).await;
+        self
+    }
+
     pub(super) fn engine(&self, off: &[Optimization]) -> Engine {
         let lake = Some(Arc::new(self.0.lake.clone()));
         Engine::new(Arc::new(Hot::default()), lake, LIMITS).without(off)

@@ -103,7 +103,7 @@ async fn short_ranges_searches_and_lookups_read_only_their_slices() {
             &[1, 3],
         ),
     ] {
-        let table = Table::of_traces(ROWS).await;
+        let table = Table::of_traces(ROWS).await.unchecked().await;
         let expected = run(&table.engine(Optimization::ALL), &sql)
             .await
             .expect(&sql);

@@ -229,7 +229,7 @@ async fn repeated_aggregate_reads_only_new_files_and_only_for_its_tenant() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn moved_range_reads_only_the_slice_at_its_edge() {
-    let table = Table::of_traces(ROWS).await;
+    let table = Table::of_traces(ROWS).await.unchecked().await;
     let sql = |from| {
         format!(
             "SELECT actor_id, sum(http_status) FROM events WHERE timestamp >= to_timestamp_micros({from}) GROUP BY 1 ORDER BY 1"
