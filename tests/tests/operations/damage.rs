@@ -195,6 +195,12 @@ async fn control_log_is_copied_at_a_start_and_while_running() {
     founder.start();
     founder.probed().await;
     assert_healed(founder, third, "control.db is damaged").await;
+    second.kill();
+    std::fs::remove_file(file(second, "control.db")).expect("removed");
+    second.start();
+    second.probed().await;
+    assert_healed(second, third, "missing beside its write-ahead log").await;
+    let client = second.client().await;
     third.kill();
     let objects = founder.client().await.objects();
     let all = answered(async || objects.list("error_status").await).await;

@@ -45,16 +45,22 @@ pub struct DamagedControl {
 }
 
 impl DamagedControl {
-    /// Examines the control log in a folder of replicas without changing it; `None` if it is whole or missing.
+    /// Examines the control log in a folder of replicas without changing it; `None` if it is whole, or
+    /// missing without a trace. That may be a disk that is not mounted.
     ///
     /// # Errors
     /// When it cannot be read for another reason.
     pub fn find(folder: &Path, node: Circumstances) -> Result<Option<Self>, HotError> {
         let file = control_file(folder);
-        let Err(error) = verify_log(&file) else {
-            return Ok(None);
+        let is_lost = !file.exists() && file.with_extension("db-wal").exists();
+        let damage = match verify_log(&file) {
+            Err(error) => as_damage(error, &file, node.adopts)?,
+            Ok(()) if is_lost && node.is_member => Damage {
+                file: file.clone(),
+                reason: "it is missing beside its write-ahead log".to_owned(),
+            },
+            Ok(()) => return Ok(None),
         };
-        let damage = as_damage(error, &file, node.adopts)?;
         let (readable, mut control) = (Readable::open(&file, None)?, Control::default());
         let mut has_start =
             (readable.snapshot.as_ref()).is_some_and(|(_, state)| control.restore(state).is_ok());
