@@ -11,7 +11,8 @@ after(() => server.kill());
 
 test("the page shows a retention that waits, and asks before an exemption is lost", async (t) => {
   const { operator, admin, key } = await adminsOf(server, "exempt", admin_key);
-  const EXEMPT = { rules: [{ name: "keep", where: "service:pay", sample: 1 }] };
+  const NOT_ON_THE_PAGE = { keep_columns: ["invites.token"] };
+  const EXEMPT = { rules: [{ name: "keep", where: "service:pay", sample: 1 }], ...NOT_ON_THE_PAGE };
   await admin.apply(EXEMPT);
   await operator.json("policy?defaults=true", { rules: [{ name: "pay", where: "service:pay", drop: true }] });
   const events = Array.from({ length: 10 }, (_, at) => event(`0 ${at}`, 0));
@@ -27,5 +28,5 @@ test("the page shows a retention that waits, and asks before an exemption is los
   assert.match(await page.locator("dialog").innerText(), /"keep": exempt.*drops 10 .*10 log of pay, 1 of them errors/s);
   assert.deepEqual((await admin.json("policy")).policy, EXEMPT);
   await click(page.getByRole("button", { name: "Apply it" }));
-  await eventually(async () => assert.deepEqual((await admin.json("policy")).policy, {}));
+  await eventually(async () => assert.deepEqual((await admin.json("policy")).policy, NOT_ON_THE_PAGE));
 });

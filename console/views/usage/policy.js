@@ -33,7 +33,7 @@ export async function policyPage(signal) {
   const rules = ruleList([...(policy.rules ?? []), ...added]);
   const result = region("card effects");
   let runs = 0;
-  const read = () => ({ version, retention: retention.read(), rules: rules.read(), limits: limits.read() });
+  const read = () => ({ ...policy, version, retention: retention.read(), rules: rules.read(), limits: limits.read() });
   /** @param {boolean} applies */
   const run = (applies, options = query) =>
     result.load([runs++], async (loading) => {

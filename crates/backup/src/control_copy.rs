@@ -1,8 +1,8 @@
 //! The copy of the control state in the lake: a checksum, then the `ControlState` of a backup.
 //!
 //! Readers of the table can read it, so it has no secret: keys are hashes of 256 random bits, and
-//! members are left out. So are the states of alert rules, which change constantly and have values
-//! of events that a deletion would not reach.
+//! members and the key of digests are left out. So are checkpoints and the states of alert rules, which
+//! change constantly. The states also have values of events that a deletion would not reach.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -14,6 +14,12 @@ use watershed_schema::proto::{ControlState, Object, RestoredBackup, RoutingChang
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::manifest::SHARDS_MAX;
+
+const LEFT_OUT: [&str; 3] = [
+    ObjectLog::RULE_STATE,
+    ObjectLog::CHECKPOINT,
+    ObjectLog::DIGEST_KEY,
+];
 
 pub(crate) struct ControlCopy {
     pub(crate) state: ControlState,
@@ -80,7 +86,7 @@ pub(crate) fn copied_part(mut state: ControlState) -> ControlState {
     if let Some(all) = &mut state.objects {
         all.recent.clear();
         all.tenants.retain_mut(|tenant| {
-            (tenant.objects).retain(|object| object.kind != ObjectLog::RULE_STATE);
+            (tenant.objects).retain(|object| !LEFT_OUT.contains(&&*object.kind));
             !tenant.objects.is_empty()
         });
     }

@@ -50,6 +50,12 @@ describe! {
     watershed_budget_max_bytes: gauge;
     /// Bytes of requests that wait for their commit.
     watershed_budget_used_bytes: gauge;
+    /// Log of a database whose changes are not stored yet, as `cdc postgres` last reported it to this node.
+    watershed_cdc_lag_bytes: gauge by tenant, cluster, database, slot;
+    /// Time of that report. A running command makes one every few seconds.
+    watershed_cdc_report_time_seconds: gauge by tenant, cluster, database, slot;
+    /// Log that the database keeps for the slot, in the same report.
+    watershed_cdc_retained_bytes: gauge by tenant, cluster, database, slot;
     /// End of validity, Unix time; 0 if the file cannot be read.
     watershed_certificate_expiry_timestamp_seconds: gauge by certificate;
     /// 1 while this node doubts its clock, so that retention, snapshot expiry and orphan removal wait.
@@ -125,8 +131,8 @@ describe! {
     /// Requests that were handed to an ingest actor, because they may take long to decode.
     watershed_ingest_jobs_total: counter;
     /// Input that was accepted with a warning. kind: dropped_attribute, truncated_value,
-    /// clamped_timestamp, epoch_timestamp, unknown_field, base64_id, unknown_table, placeholder_id, split_span, near_quota,
-    /// unstored_item, sampling_threshold.
+    /// clamped_timestamp, epoch_timestamp, unknown_field, base64_id, unknown_table, no_key, placeholder_id, split_span,
+    /// near_quota, unstored_item, sampling_threshold.
     watershed_ingest_warnings_total: counter by signal, kind;
     /// Size of the lake's caches on disk. `kind`: data, filters, states.
     watershed_lake_cache_disk_bytes: gauge by kind;

@@ -3,7 +3,7 @@
 use watershed_schema::EVENT_TYPES;
 use watershed_schema::proto::PolicyChange;
 
-use crate::{Layers, Limit, Limits, Rule};
+use crate::{Layers, Limit, Limits, Rule, Stored};
 
 /// Names the retention of some event types.
 pub(crate) fn retention_of(types: &[String]) -> String {
@@ -63,6 +63,12 @@ impl Layers<'_> {
         for (name, (old, new)) in Limits::NAMES.into_iter().zip(limits) {
             changes.push(change("limit", name.to_owned(), amount(old), amount(new)));
         }
+        let kept = |layers: &Layers<'_>| {
+            let columns = layers.objects().flat_map(Stored::keep_columns);
+            Vec::from_iter(columns.map(String::as_str)).join(", ")
+        };
+        let (old, new) = (kept(self), kept(after));
+        changes.push(change("rule", "keep_columns".to_owned(), old, new));
         changes.extend(of_rules(&self.rules(), &after.rules()));
         changes.retain(|change| change.before != change.after);
         changes

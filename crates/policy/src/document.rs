@@ -14,6 +14,8 @@ use watershed_schema::{EVENT_TYPES, EventType};
 use crate::Rule;
 
 pub(crate) const RULES_MAX: usize = 50;
+const COLUMNS_MAX: usize = 100;
+const COLUMN_BYTES_MAX: usize = 200;
 const DAY_MS: i64 = 86_400_000;
 const OTHER_TYPES: &str = "default";
 const FOREVER: &str = "forever";
@@ -32,6 +34,10 @@ pub struct Policy {
     pub rules: Vec<Rule>,
     #[serde(skip_serializing_if = "is_default")]
     pub limits: Limits,
+    /// Up to 100 columns of database changes, as `column` or `table.column`, that are stored although
+    /// their names are those of credentials.
+    #[serde(skip_serializing_if = "is_default")]
+    pub keep_columns: Vec<String>,
 }
 
 impl Policy {
@@ -50,6 +56,25 @@ impl Policy {
             ));
         }
         at_most("rules", policy.rules.len(), "rules", RULES_MAX)?;
+        at_most(
+            "keep_columns",
+            policy.keep_columns.len(),
+            "columns",
+            COLUMNS_MAX,
+        )?;
+        for column in &policy.keep_columns {
+            at_most(
+                "keep_columns",
+                column.len(),
+                "bytes in a column",
+                COLUMN_BYTES_MAX,
+            )?;
+            if column.matches('.').count() > 1 || column.contains('*') {
+                return invalid(format!(
+                    "keep_columns: \"{column}\" is not a column or table.column"
+                ));
+            }
+        }
         let mut names = BTreeSet::new();
         for (at, rule) in policy.rules.iter().enumerate() {
             let checked = match names.insert(&rule.name) {

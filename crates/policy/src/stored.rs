@@ -61,6 +61,9 @@ struct Encoded {
     granted: Bounds,
     /// Absent if a node of 0.1.3 wrote last.
     documents: Option<Stored>,
+    /// Those of the operator and of the tenant. Release 0.1.4 would refuse a document that has them.
+    #[serde(skip_serializing_if = "watershed_documents::is_default")]
+    keep_columns: [Vec<String>; 2],
 }
 
 impl Stored {
@@ -73,10 +76,15 @@ impl Stored {
             policy,
             granted,
             documents,
+            keep_columns,
         } = serde_json::from_slice(value)?;
         let mut stored = documents.unwrap_or_else(|| Self::divided(policy, granted));
-        for document in stored.operator.iter_mut().chain(&mut stored.tenant) {
-            document.version.get_or_insert(version);
+        let documents = [&mut stored.operator, &mut stored.tenant].into_iter();
+        for (document, columns) in documents.zip(keep_columns) {
+            if let Some(document) = document {
+                document.version.get_or_insert(version);
+                document.keep_columns = columns;
+            }
         }
         Ok(stored)
     }
@@ -110,9 +118,18 @@ impl Stored {
         }
         let bounds = |document: Option<&Policy>| document.cloned().unwrap_or_default();
         let granted = bounds(self.operator.as_ref());
+        let mut documents = self.clone();
+        let keep_columns = [&mut documents.operator, &mut documents.tenant].map(|document| {
+            let columns = document
+                .as_mut()
+                .map(|it| std::mem::take(&mut it.keep_columns));
+            columns.unwrap_or_default()
+        });
         let encoded = Encoded {
+            keep_columns,
             policy: Policy {
                 version: None,
+                keep_columns: Vec::new(),
                 rules: self.rules().cloned().collect(),
                 ..bounds(self.tenant.as_ref().or(self.operator.as_ref()))
             },
@@ -120,7 +137,7 @@ impl Stored {
                 retention: granted.retention,
                 limits: granted.limits,
             },
-            documents: Some(self.clone()),
+            documents: Some(documents),
         };
         serde_json::to_vec(&encoded).ok()
     }
@@ -170,6 +187,12 @@ impl Stored {
     pub(crate) fn held(&self, kind: EventType, at_ms: i64) -> Option<Kept> {
         let applies = |hold: &&Hold| hold.event_type == kind.as_str() && at_ms < hold.until_ms;
         self.holds.iter().filter(applies).map(Hold::kept).max()
+    }
+
+    /// The `keep_columns` of both documents.
+    pub fn keep_columns(&self) -> impl Iterator<Item = &String> {
+        let documents = self.operator.iter().chain(&self.tenant);
+        documents.flat_map(|document| &document.keep_columns)
     }
 
     /// The operator's rules, then the tenant's other ones.

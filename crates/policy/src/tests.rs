@@ -10,6 +10,21 @@ fn policy(text: &str) -> Policy {
 }
 
 #[test]
+fn kept_columns_are_stored_outside_the_documents_that_release_4_reads() {
+    let kept = |name| Some(policy(&format!("keep_columns: [{name}]")));
+    let stored = Stored::default().with(Author::Operator, kept("a"));
+    let json = stored.with(Author::Tenant, kept("t.b")).write().unwrap();
+    let read = Stored::read(&json, 1).unwrap();
+    assert_eq!(Vec::from_iter(read.keep_columns()), ["a", "t.b"]);
+    let text = String::from_utf8(json).unwrap();
+    assert!(
+        text.ends_with(r#","keep_columns":[["a"],["t.b"]]}"#),
+        "{text}"
+    );
+    assert_eq!(text.matches("keep_columns").count(), 1);
+}
+
+#[test]
 fn mistakes_name_the_field_and_the_limit() {
     for (text, message) in [
         (

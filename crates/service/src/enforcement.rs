@@ -36,11 +36,16 @@ pub(crate) struct Cache(Mutex<BTreeMap<u64, Arc<Compiled>>>);
 #[derive(Default)]
 pub(crate) struct Policies([Option<Arc<Compiled>>; 2]);
 
-pub(crate) fn defaults_of(view: &ControlView) -> Option<&Object> {
+/// The tenant of the cluster's own objects, which no client can change.
+pub(crate) fn cluster_tenant() -> &'static TenantId {
     static TENANT: std::sync::LazyLock<TenantId> = std::sync::LazyLock::new(|| {
         TenantId::new(DEFAULTS.0).expect("invariant: it is a valid name")
     });
-    view.objects.get(&TENANT, KIND, DEFAULTS.1)
+    &TENANT
+}
+
+pub(crate) fn defaults_of(view: &ControlView) -> Option<&Object> {
+    view.objects.get(cluster_tenant(), KIND, DEFAULTS.1)
 }
 
 pub(crate) fn parse(object: &Object) -> Result<Stored, Refusal> {
@@ -116,6 +121,14 @@ impl Policies {
             .each_ref()
             .map(|one| one.as_ref().map(|one| &one.stored));
         Layers::new(tenant.as_str(), own, defaults, settings).limits()
+    }
+
+    /// The columns of database changes that are stored although their names are those of credentials.
+    pub(crate) fn keep_columns(&self) -> Vec<String> {
+        let all = self.0.iter().flatten();
+        all.flat_map(|one| one.stored.keep_columns())
+            .cloned()
+            .collect()
     }
 
     pub(crate) fn has_rules(&self) -> bool {

@@ -204,12 +204,13 @@ impl Service {
             settings,
             writer,
         });
-        let mut is_brief = job.is_brief();
-        // A request is decoded again if it needs source maps, which is seldom.
+        let (mut is_brief, mut key) = (job.is_brief(), None);
+        // A request is decoded again if it needs source maps or a new key of digests, which is seldom.
         let (appended, error, decoded) = loop {
             let (permit, scope) = self.permit(&sender, &job).await?;
             let (own, in_memory) = (Arc::clone(&job), maps.clone());
-            let decode = move || own.run(in_memory.as_ref(), is_brief);
+            let known = key.clone().or_else(|| self.digest_key());
+            let decode = move || own.run(in_memory.as_ref(), known.as_ref(), is_brief);
             let node = &self.parts.node;
             let ingested = node
                 .ingest(sender.clone(), scope, is_brief, decode, permit)
@@ -229,6 +230,9 @@ impl Service {
                 (Err(Stopped::Refused(refusal)), _) => return Err(refusal),
                 (Err(Stopped::Needs(wanted)), Some(maps)) => Box::pin(maps.load(wanted)).await,
                 (Err(Stopped::Needs(_)), None) => {}
+                (Err(Stopped::NeedsKey), _) => {
+                    key = Some(Box::pin(self.create_digest_key()).await?);
+                }
             }
             is_brief = false;
         };

@@ -11,6 +11,7 @@
 mod ahead;
 mod alerts;
 mod analytics;
+mod changes;
 mod cluster;
 mod dashboards;
 mod dead_letters;

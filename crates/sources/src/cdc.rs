@@ -8,7 +8,10 @@
 //! is recognised. Without a key its content counts too: the rows of a `COPY` share a position.
 
 mod change;
+pub mod checkpoint;
+pub mod credentials;
 mod debezium;
+mod documents;
 mod key;
 mod native;
 mod position;
@@ -22,7 +25,7 @@ use crate::json::{self, Object};
 use crate::rows::Rows;
 
 use crate::{Context, Fault, InvalidRequest, Transformed, Warning};
-use change::Change;
+use change::{Change, Operation};
 use debezium::Schemas;
 use twins::Twins;
 
@@ -77,8 +80,13 @@ fn transaction(record: &Object<'_>, rows: &mut Rows<'_>, twins: &mut Twins) -> R
 
 fn add(change: Option<Change<'_>>, rows: &mut Rows<'_>, twins: &mut Twins) -> Result<(), Fault> {
     let Some(change) = change else { return Ok(()) };
-    if change.table.is_none() {
+    if change.table.is_none() && change.operation != Operation::Gap {
         rows.warn(Warning::UnknownTable);
+    }
+    if change.lacks_key {
+        rows.warn_with(Warning::NoKey, || {
+            crate::excerpt(change.table.as_deref().unwrap_or_default())
+        });
     }
     rows.add(EventType::Cdc, |row| change.write(row, twins))
 }

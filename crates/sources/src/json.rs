@@ -95,9 +95,16 @@ pub(crate) fn check_depth(text: &str) -> Result<(), InvalidRequest> {
 /// The JSON object inside a JSON string, if there is one.
 pub(crate) fn embedded(raw: &str) -> Option<Cow<'static, str>> {
     let inner = string(raw)?;
-    check_depth(&inner).ok()?;
     Object::parse(&inner)?;
-    Some(Cow::Owned(text::mended(&inner).into_owned()))
+    checked(&inner).map(Cow::Owned)
+}
+
+/// A text as it can be stored, if it is JSON.
+pub(crate) fn checked(text: &str) -> Option<String> {
+    watershed_work::spend(text.len());
+    check_depth(text).ok()?;
+    serde_json::from_str::<&RawValue>(text).ok()?;
+    Some(text::mended(text).into_owned())
 }
 
 fn depth(text: &str) -> usize {

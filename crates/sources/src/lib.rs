@@ -8,6 +8,7 @@
 //! transformer. A loop that uses neither must call it too. The workspace's `tests/enlarged` checks that work stays linear.
 
 mod application;
+mod array;
 mod attributes;
 mod batches;
 mod browser;

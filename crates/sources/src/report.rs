@@ -83,6 +83,8 @@ pub enum Warning {
     Base64Id,
     /// A flattened Debezium record did not name its table.
     UnknownTable,
+    /// A record of Debezium had no key, and no column that names one.
+    NoKey,
     /// A user id or anonymous id such as `null` was stored as sent.
     PlaceholderId,
     /// A streaming tail sent the start and the end of a span in different requests.
@@ -107,6 +109,7 @@ impl Warning {
             Self::UnknownField => "unknown_field",
             Self::Base64Id => "base64_id",
             Self::UnknownTable => "unknown_table",
+            Self::NoKey => "no_key",
             Self::PlaceholderId => "placeholder_id",
             Self::SplitSpan => "split_span",
             Self::NearQuota => "near_quota",
@@ -129,6 +132,9 @@ impl Warning {
             Self::Base64Id => "ids were read as base64, but OTLP/JSON expects hex",
             Self::UnknownTable => {
                 "changes were stored under the table `unknown`, add `table` to add.fields of ExtractNewRecordState"
+            }
+            Self::NoKey => {
+                "changes were stored without db_row_id, send each with its key as {\"key\": …, \"value\": …}"
             }
             Self::PlaceholderId => {
                 "placeholder ids were stored as sent but identify no person, see persons.placeholders"

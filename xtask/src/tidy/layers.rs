@@ -185,7 +185,7 @@ pub(super) const LAYERS: &[Layer] = &[
     layer("client", &["schema"], &["tonic"]),
     layer(
         "pump",
-        &["schema"],
+        &["schema", "sources"],
         &["postgres-protocol", "rustls", "tokio-rustls", "aws-lc-rs"],
     ),
     layer(

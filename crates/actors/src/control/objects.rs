@@ -116,6 +116,10 @@ impl ObjectLog {
     pub const RULES: &str = "alert_rule";
     /// The kind of such a group's state.
     pub const RULE_STATE: &str = "alert_state";
+    /// The kind of the checkpoint of a replication slot.
+    pub const CHECKPOINT: &str = "cdc_checkpoint";
+    /// The kind of the secret key of digests.
+    pub const DIGEST_KEY: &str = "digest_key";
 
     pub(crate) fn new(control: ControlHandle) -> Self {
         let changes = Arc::new(Semaphore::new(CHANGES_MAX));

@@ -93,6 +93,8 @@ const TABLE: &[Endpoint] = &[
     post("/v1/policy", Admin).audited("policy.applied"),
     post("/v1/policy/preview", Query),
     post("/v1/policy/delete", Admin).audited("policy.deleted"),
+    get("/v1/cdc/checkpoint", Ingest),
+    post("/v1/cdc/checkpoint", Ingest),
     get("/v1/sign-in", Public),
     post("/v1/sign-in/start", Public),
     post("/v1/sign-in/finish", Public),

@@ -1,6 +1,7 @@
 //! JSON endpoints for traces, sessions, fields, facets, stored objects and the state of the cluster.
 
 mod alerts;
+mod changes;
 mod events;
 mod fields;
 mod groups;
@@ -26,6 +27,7 @@ pub(super) fn routes() -> impl Iterator<Item = Route> {
         reports::routes(),
         objects::routes(),
         alerts::routes(),
+        changes::routes(),
         policies::routes(),
         keys::routes(),
         sign_in::routes(),

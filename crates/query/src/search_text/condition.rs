@@ -222,7 +222,18 @@ fn of_field(field: &Field, term: &Term<'_>) -> Result<String, Mistake> {
         Kind::Json | Kind::Payload if is_equality && field.path.is_some() => {
             let path = literal(field.path.as_deref().unwrap_or_default());
             let has = |text: &String| format!("json_has({column}, {path}, {})", literal(text));
-            Ok(Vec::from_iter(spellings(&value).iter().map(has)).join(" OR "))
+            let mut any = Vec::from_iter(spellings(&value).iter().map(has));
+            if [Column::DbBefore, Column::DbAfter]
+                .map(Column::name)
+                .contains(&field.column)
+            {
+                any.push(format!(
+                    "{} ~ {}",
+                    read("json_get"),
+                    literal(&in_array(&value))
+                ));
+            }
+            Ok(any.join(" OR "))
         }
         Kind::Json | Kind::Payload if field.path.is_some() => match number(&value, Units::None) {
             Some(number) => Ok(format!("{} {operator} {number}", read("json_number"))),
@@ -332,6 +343,21 @@ fn number(text: &str, units: Units) -> Option<String> {
         format!("{value:.14e}")
     };
     value.is_finite().then_some(rounded)
+}
+
+/// The pattern of an array of PostgreSQL with this item. Such an array is a text, as in `{a,"b c"}`.
+fn in_array(item: &str) -> String {
+    let exactly = |text: &str| {
+        String::from_iter(text.chars().map(|it| format!(r"\x{{{:x}}}", u32::from(it))))
+    };
+    let mut forms = exactly(&format!(
+        "\"{}\"",
+        item.replace('\\', r"\\").replace('"', "\\\"")
+    ));
+    if !item.is_empty() && !item.contains(['"', ',', '{', '}']) && item != "NULL" {
+        forms = format!("{forms}|{}", exactly(item));
+    }
+    format!(r#"(?s)^\{{+(?:(?:"(?:[^"\\]|\\.)*"|[^",{{}}]+)\}}*,\{{*)*(?:{forms})[,}}]"#)
 }
 
 /// The texts that a JSON value may have: a whole number can be stored as `1` or as `1.0`.

@@ -5,11 +5,12 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use watershed_access::{Rates, Refusal};
+use watershed_access::{DigestKey, Rates, Refusal};
 use watershed_actors::now_us;
 use watershed_memory::request::{self, Exceeded};
-use watershed_schema::{EventBatch, TenantId};
+use watershed_schema::{EventBatch, EventType, TenantId};
 use watershed_sourcemaps::failures;
+use watershed_sources::cdc::credentials::{Credentials, Unhidden};
 use watershed_sources::{Context, Rejects, Warning, Warnings, Written};
 use watershed_usage::{Day, Tally};
 
@@ -46,6 +47,8 @@ pub(super) enum Stopped {
     Refused(Refusal),
     /// An ingest actor can decode it again when these source maps are loaded.
     Needs(Wanted),
+    /// The same when the node has the key of digests.
+    NeedsKey,
 }
 
 pub(super) struct Job {
@@ -71,9 +74,10 @@ impl Job {
     pub(super) fn run(
         &self,
         maps: Option<&Maps>,
+        key: Option<&DigestKey>,
         is_brief: bool,
     ) -> (Result<Decoded, Stopped>, Vec<EventBatch>) {
-        match self.decode(maps, is_brief) {
+        match self.decode(maps, key, is_brief) {
             Ok((decoded, batches)) => (Ok(decoded), batches),
             Err(stopped) => (Err(stopped), Vec::new()),
         }
@@ -82,6 +86,7 @@ impl Job {
     fn decode(
         &self,
         maps: Option<&Maps>,
+        key: Option<&DigestKey>,
         is_brief: bool,
     ) -> Result<(Decoded, Vec<EventBatch>), Stopped> {
         let mut decoded = self
@@ -91,6 +96,9 @@ impl Job {
                 self.charge(0);
                 Stopped::Refused(Refusal::Invalid(error.to_string()))
             })?;
+        for batch in decoded.batch.iter_mut().chain(&mut decoded.overflow) {
+            self.hide_credentials(batch, key)?;
+        }
         let is_redacted = matches!(self.format, Format::Source(source, _) if source.is_redacted);
         if let Some(redaction) = self
             .settings
@@ -140,6 +148,28 @@ impl Job {
             },
             kept,
         ))
+    }
+
+    fn hide_credentials(
+        &self,
+        batch: &mut EventBatch,
+        key: Option<&DigestKey>,
+    ) -> Result<(), Stopped> {
+        let tenant = &self.context.tenant;
+        let has_changes = batch.header().event_types & EventType::Cdc.mask() != 0;
+        if !has_changes || !self.settings.redactions.hides_credentials(tenant) {
+            return Ok(());
+        }
+        let credentials = Credentials {
+            kept: &self.writer.policies.keep_columns(),
+            digest: &|value| Some(key?.digest(tenant, value)),
+        };
+        credentials.hide(batch).map_err(|error| match error {
+            Unhidden::NoKey => Stopped::NeedsKey,
+            Unhidden::Batch(error) => Stopped::Refused(Refusal::TooLarge(format!(
+                "after hiding credentials: {error}; send smaller batches"
+            ))),
+        })
     }
 
     /// The refusal of a request that has reached a limit of its scope. Only a full node is worth a retry.

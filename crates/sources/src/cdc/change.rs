@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use watershed_schema::Column;
 
 use super::SOURCE;
+use super::documents::Documents;
 use super::position::Position;
 use super::twins::Twins;
 use crate::Fault;
@@ -22,6 +23,8 @@ pub(super) enum Operation {
     Truncate,
     /// An insert or an update: a flattened record without `__op` does not say which.
     Upsert,
+    /// Changes are missing here.
+    Gap,
 }
 
 impl Operation {
@@ -33,6 +36,7 @@ impl Operation {
             Self::Read => "READ",
             Self::Truncate => "TRUNCATE",
             Self::Upsert => "UPSERT",
+            Self::Gap => "GAP",
         }
     }
 }
@@ -49,10 +53,13 @@ pub(super) struct Change<'a> {
     pub(super) key: Option<String>,
     /// Whether key and position together identify the change. Otherwise its content counts too.
     pub(super) is_key_unique: bool,
+    /// Whether the row may have a key that the sender has left out.
+    pub(super) lacks_key: bool,
     /// Its number among the changes at one place, or in its transaction.
     pub(super) ordinal: Option<i64>,
     pub(super) before: Option<Cow<'a, str>>,
     pub(super) after: Option<Cow<'a, str>>,
+    pub(super) documents: Documents<'a>,
     pub(super) position: Option<Position>,
     pub(super) transaction: Option<Cow<'a, str>>,
     pub(super) version: Option<i64>,
@@ -67,12 +74,22 @@ impl Change<'_> {
     pub(super) fn write(self, row: &mut Row<'_, '_>, twins: &mut Twins) -> Result<(), Fault> {
         let table = self.table.as_deref().unwrap_or("unknown");
         self.write_id(table, row, twins);
-        row.name(&[table, ".", self.operation.as_str()].concat());
+        let is_gap = self.operation == Operation::Gap;
+        row.name(
+            &[
+                if is_gap { SOURCE } else { table },
+                ".",
+                self.operation.as_str(),
+            ]
+            .concat(),
+        );
+        // A gap without a table concerns all.
+        let shown = Some(table).filter(|_| !is_gap || self.table.is_some());
         row.time(self.at)?;
         self.trace.write(row);
         row.text(Column::SessionId, self.session);
         row.text(Column::TransactionId, self.transaction);
-        row.text(Column::ResourceType, Some(table));
+        row.text(Column::ResourceType, shown);
         row.text(
             Column::ResourceId,
             self.key
@@ -81,14 +98,16 @@ impl Change<'_> {
         );
         row.text(Column::DbSystem, Some(self.system));
         row.text(Column::DbName, self.database);
-        row.text(Column::DbTable, Some(table));
+        row.text(Column::DbTable, shown);
         row.text(Column::DbOperation, Some(self.operation.as_str()));
         row.text(Column::DbRowId, self.key);
         row.text(Column::DbLsn, self.position.map(|position| position.text));
         row.int(Column::DbVersion, self.version);
-        row.composed(Column::DbBefore, self.before.as_deref());
-        row.composed(Column::DbAfter, self.after.as_deref());
-        row.data(self.after.or(self.before).map(Cow::into_owned));
+        let [before, after] =
+            [self.before, self.after].map(|image| image.map(|row| self.documents.embed(row)));
+        row.composed(Column::DbBefore, before.as_deref());
+        row.composed(Column::DbAfter, after.as_deref());
+        row.data(after.or(before).map(Cow::into_owned));
         row.composed(Column::Context, self.context);
         Ok(())
     }

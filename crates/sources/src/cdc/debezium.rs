@@ -2,7 +2,7 @@
 //!
 //! A record is a value, or `{"key": …, "value": …}`. Each may have the `schema`/`payload`
 //! wrapper. The value is an envelope, a CloudEvent, or a row flattened by
-//! `ExtractNewRecordState`. Without a key, the row's `id` column replaces it.
+//! `ExtractNewRecordState`. Without a key, the row's column `id` replaces it, or `order_id` in `orders`.
 
 mod geometry;
 mod logical;
@@ -15,6 +15,7 @@ use std::borrow::Cow;
 use serde_json::value::RawValue;
 
 use super::change::{Change, Operation};
+use super::documents::Documents;
 use super::key;
 use crate::json::{self, Loose as _, Object};
 use crate::trace_context::TraceParent;
@@ -63,13 +64,14 @@ pub(super) fn change<'a>(
     let key = record
         .raw("key")
         .filter(|_| is_pair || envelope.row.is_none());
-    read(&envelope, operation, key, schemas).map(Some)
+    let has_key_field = record.members().any(|(name, _)| name == "key");
+    read(&envelope, operation, (key, has_key_field), schemas).map(Some)
 }
 
 fn read<'a>(
     envelope: &Envelope<'a>,
     operation: Operation,
-    sent_key: Option<&RawValue>,
+    (sent_key, has_key_field): (Option<&RawValue>, bool),
     schemas: &mut Schemas,
 ) -> Result<Change<'a>, Fault> {
     let (fields, source) = (&envelope.fields, &envelope.source);
@@ -102,18 +104,18 @@ fn read<'a>(
     };
     let new_row = after.as_deref().and_then(Object::parse);
     let trace = trace(new_row.as_ref(), fields);
-    let key = match sent_key {
-        Some(key) => key_of(key, is_document, schemas),
-        None => new_row
-            .or_else(|| Object::parse(before.as_deref()?))
-            .and_then(|row| id_of(&row, is_document)),
-    };
-    let transaction = fields.object("transaction")?.unwrap_or_default();
-    let position = source::position(source, fields)?;
     let table = source
         .text("table")?
         .or(source.text("collection")?)
         .or_else(|| envelope.table.clone().map(Cow::Owned));
+    let key = match sent_key {
+        Some(key) => key_of(key, is_document, schemas),
+        None => new_row
+            .or_else(|| Object::parse(before.as_deref()?))
+            .and_then(|row| id_of(&row, table.as_deref().unwrap_or_default(), is_document)),
+    };
+    let transaction = fields.object("transaction")?.unwrap_or_default();
+    let position = source::position(source, fields)?;
     if table.is_none() && envelope.row.is_none() {
         return Err((
             "table",
@@ -130,6 +132,13 @@ fn read<'a>(
             .text("schema")?
             .or(source.text("db")?)
             .or(source.text("keyspace")?),
+        // A table without a key has the key null.
+        lacks_key: key.is_none() && !has_key_field && operation != Operation::Truncate,
+        documents: if is_document {
+            Documents::None
+        } else {
+            Documents::Any
+        },
         table,
         key,
         // A flattened record may carry only a part of its position.
@@ -170,10 +179,29 @@ fn key_of(sent: &RawValue, is_document: bool, schemas: &mut Schemas) -> Option<S
     inner.flatten().or(Some(key))
 }
 
-fn id_of(row: &Object<'_>, is_document: bool) -> Option<String> {
+fn id_of(row: &Object<'_>, table: &str, is_document: bool) -> Option<String> {
+    let of_table = || {
+        let plain = |name: &str| name.to_ascii_lowercase().replace('_', "");
+        let table = plain(table);
+        let is_id = |name: &str| {
+            let name = plain(name);
+            let one = name.strip_suffix("id").filter(|one| !one.is_empty());
+            one.is_some_and(|one| {
+                matches!(table.strip_prefix(one), Some("" | "s" | "es"))
+                    || one
+                        .strip_suffix('y')
+                        .is_some_and(|stem| table.strip_prefix(stem) == Some("ies"))
+            })
+        };
+        let mut columns = row.members().filter(|(_, value)| value.get() != "null");
+        columns
+            .find(|(name, _)| is_id(name))
+            .map(|(_, value)| value)
+    };
     [if is_document { "_id" } else { "id" }, "ID", "Id", "_id"]
         .into_iter()
         .find_map(|name| row.raw(name))
+        .or_else(of_table)
         .and_then(key::of_raw)
 }
 

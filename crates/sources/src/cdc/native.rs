@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use super::change::{Change, Operation};
+use super::documents::Documents;
 use super::key;
 use super::position::Position;
 use crate::Fault;
@@ -28,6 +29,8 @@ pub(super) fn change<'a>(record: &Object<'a>) -> Result<Change<'a>, Fault> {
         table: Some(record.required("table", Object::text)?),
         key: record.raw("primaryKey").and_then(key::of_raw),
         is_key_unique: record.has("primaryKey"),
+        lacks_key: false,
+        documents: Documents::None,
         ordinal: None,
         before: whole("before"),
         after: whole("after"),

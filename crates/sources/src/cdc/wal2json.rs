@@ -3,7 +3,8 @@
 //!
 //! `include-lsn` lets redeliveries be recognised and `include-pk` names the key. `watershed-pump`
 //! adds `cluster` and `database`, which distinguish equal LSNs of two servers, `ordinal`, which
-//! numbers the rows at one LSN from 1, and the `traceparent` that the transaction has named.
+//! numbers the rows at one LSN from 1, the LSN of the `commit`, and the `traceparent` that the
+//! transaction has named. It also has the actions `R` for an existing row and `G` for a gap.
 
 use std::borrow::Cow;
 use std::collections::HashSet;
@@ -11,6 +12,7 @@ use std::collections::HashSet;
 use serde_json::value::RawValue;
 
 use super::change::{Change, Operation};
+use super::documents::Documents;
 use super::key;
 use super::position::Position;
 use crate::Fault;
@@ -18,7 +20,7 @@ use crate::json::{self, Members, Object};
 use crate::trace_context::TraceParent;
 
 /// The fields that have a column. The types of `columns` stay in `context`.
-const OWN: [&str; 9] = [
+const OWN: [&str; 10] = [
     "action",
     "xid",
     "timestamp",
@@ -28,6 +30,7 @@ const OWN: [&str; 9] = [
     "columns",
     "identity",
     "traceparent",
+    "commit",
 ];
 
 pub(super) fn change<'a>(record: &Object<'a>) -> Result<Option<Change<'a>>, Fault> {
@@ -46,13 +49,23 @@ pub(super) fn change<'a>(record: &Object<'a>) -> Result<Option<Change<'a>>, Faul
     let content = content
         .filter(|_| !record.has("cluster"))
         .filter_map(|name| Some(record.raw(name)?.get()));
-    let content = Vec::from_iter(content).join("\n");
+    let (mut content, mut table) = (Vec::from_iter(content).join("\n"), record.text("table")?);
+    if operation == Operation::Gap {
+        let parts = ["stream", "commit", "reason"].map(|name| record.raw(name).map(RawValue::get));
+        content = parts.into_iter().flatten().collect();
+    } else {
+        table = Some(record.required("table", Object::text)?);
+        // The existing rows of two partitions share a position, and may share a key.
+        content.push_str(record.raw("partition").map_or("", RawValue::get));
+    }
     Ok(Some(Change {
         operation,
         system: Cow::Borrowed("postgresql"),
         server: server(record)?,
         database: record.text("schema")?,
-        table: Some(record.required("table", Object::text)?),
+        table,
+        lacks_key: false,
+        documents: documents(&columns, &identity),
         is_key_unique: key.is_some(),
         key,
         ordinal: record.int("ordinal")?,
@@ -62,7 +75,7 @@ pub(super) fn change<'a>(record: &Object<'a>) -> Result<Option<Change<'a>>, Faul
             .id("lsn")?
             .map(|lsn| Position::any(&lsn).within(content)),
         transaction: record.id("xid")?,
-        version: None,
+        version: record.int("commit")?,
         at: record.time("timestamp")?,
         trace: TraceParent::of(record),
         session: None,
@@ -127,6 +140,8 @@ pub(super) fn transaction<'a>(
             server: String::new(),
             key: key(names.as_ref(), &columns, &identity),
             is_key_unique: false,
+            lacks_key: false,
+            documents: documents(&columns, &identity),
             ordinal: Some(ordinal),
             before: object(&identity).map(Cow::Owned),
             after: object(&columns).map(Cow::Owned),
@@ -182,6 +197,8 @@ fn operation(action: &str) -> Result<Option<Operation>, Fault> {
         "U" => Operation::Update,
         "D" => Operation::Delete,
         "T" => Operation::Truncate,
+        "R" => Operation::Read,
+        "G" => Operation::Gap,
         "B" | "C" | "M" => return Ok(None),
         _ => {
             return Err((
@@ -232,6 +249,18 @@ fn object(columns: &[Column<'_>]) -> Option<String> {
     members.finish()
 }
 
+fn documents<'a>(columns: &[Column<'a>], identity: &[Column<'a>]) -> Documents<'a> {
+    let named = columns.iter().chain(identity).filter_map(|column| {
+        let is_array = match column.kind?.get() {
+            r#""json""# | r#""jsonb""# => false,
+            r#""json[]""# | r#""jsonb[]""# => true,
+            _ => return None,
+        };
+        Some((column.name.clone(), is_array))
+    });
+    Documents::Named(named.collect())
+}
+
 /// The fields without a column, and the type of each column of the row.
 fn context(
     mut context: Members,
@@ -258,20 +287,26 @@ fn context(
 }
 
 /// The columns that `pk` names, as they were; without it all of the old identity.
+///
+/// An identity that is another index lacks them. An update then has them in its new row, and a
+/// deletion has only the identity.
 fn key(
     names: Option<&HashSet<Cow<'_, str>>>,
     columns: &[Column<'_>],
     identity: &[Column<'_>],
 ) -> Option<String> {
-    let known = if identity.is_empty() {
-        columns
-    } else {
-        identity
+    let of = |known: &[Column<'_>], names: Option<&HashSet<Cow<'_, str>>>| {
+        let is_key = |column: &&Column<'_>| names.is_none_or(|names| names.contains(&*column.name));
+        let key = known.iter().filter(is_key);
+        let key = Vec::from_iter(key.map(|column| (&*column.name, column.value)));
+        let is_whole = names.is_none_or(|names| key.len() >= names.len());
+        key::of_members(key).filter(|_| is_whole)
     };
-    let is_key = |name: &str| names.map_or(!identity.is_empty(), |names| names.contains(name));
-    let key = known
-        .iter()
-        .filter(|column| is_key(&column.name))
-        .map(|column| (&*column.name, column.value));
-    key::of_members(key.collect())
+    match names {
+        Some(all) if all.is_empty() => None,
+        Some(_) => {
+            (of(identity, names).or_else(|| of(columns, names))).or_else(|| of(identity, None))
+        }
+        None => of(identity, None),
+    }
 }

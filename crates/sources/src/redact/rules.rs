@@ -36,7 +36,7 @@ pub struct Pattern {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Settings {
-    /// Remove credentials, cookies, secrets in URLs and card numbers. Unset, it is on for [Sentry's SDKs](sentry.md#secrets) and off for other sources.
+    /// Remove credentials, cookies, secrets in URLs and card numbers. Unset, it is on for [Sentry's SDKs](sentry.md#secrets) and off for other sources. `false` also keeps the [credentials in database changes](changes.md#credentials).
     pub builtin: Option<bool>,
     /// Keys to remove, at any depth and in any letter case.
     pub keys: Vec<String>,
@@ -98,6 +98,8 @@ pub struct Redactions {
 struct Compiled {
     usual: Option<Redaction>,
     strict: Option<Redaction>,
+    /// Whether `builtin` is false.
+    keeps_secrets: bool,
 }
 
 impl Redactions {
@@ -131,6 +133,13 @@ impl Redactions {
         })
     }
 
+    /// Whether a tenant's database changes [lose their credentials](crate::cdc::credentials).
+    #[must_use]
+    pub fn hides_credentials(&self, tenant: &TenantId) -> bool {
+        let compiled = self.tenants.get(tenant).unwrap_or(&self.others);
+        !compiled.as_ref().is_some_and(|it| it.keeps_secrets)
+    }
+
     /// The redaction of a tenant's events, if there is any. `is_redacted` is
     /// [that of their source](crate::registry::Source::is_redacted).
     #[must_use]
@@ -156,6 +165,7 @@ fn compiled(rules: &Rules) -> Result<Option<Compiled>, InvalidRules> {
     Ok(Some(Compiled {
         usual: removes.then(|| Redaction::new(rules)).transpose()?,
         strict: removes.then(|| Redaction::strict(rules)).transpose()?,
+        keeps_secrets: rules.builtin == Some(false),
     }))
 }
 

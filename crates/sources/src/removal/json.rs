@@ -90,6 +90,7 @@ impl Editor<'_> {
         let changed = match json.as_bytes().first().filter(|_| at.goes_on()) {
             Some(b'{') => self.object(json, |key| at.member(key)),
             Some(b'[') => self.list(json, at),
+            Some(b'"') if json.starts_with("\"{") => self.array(json, at),
             _ => None,
         };
         self.depth -= 1;
@@ -120,6 +121,17 @@ impl Editor<'_> {
             kept.extend(fate.of(item.get().into()));
         }
         has_changed.then(|| format!("[{}]", kept.join(",")))
+    }
+
+    /// An array of PostgreSQL, which is a text such as `{red,blue}`.
+    fn array(&mut self, json: &str, at: &Position<'_>) -> Option<String> {
+        let text = crate::json::string(json)?;
+        let all = crate::array::items(&text)?;
+        let stays = |(index, item): &(usize, &&str)| {
+            !at.item(Some(*index), false).is_named || !matches!((self.change)(item), Fate::Goes)
+        };
+        let kept = Vec::from_iter(all.iter().enumerate().filter(stays).map(|(_, item)| *item));
+        (kept.len() < all.len()).then(|| crate::json::quoted(&format!("{{{}}}", kept.join(","))))
     }
 
     /// The item `{"name": "a", "value": 1}` is also the member `a`.

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod credentials;
 mod records;
 
 use std::collections::BTreeSet;
