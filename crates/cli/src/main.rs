@@ -199,7 +199,11 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Services(flags) => block_on(services::run(flags)),
         Command::Trace(flags) => block_on(trace::run(flags)),
         Command::Send(flags) => block_on(send::run(flags)),
-        Command::Cdc(flags) => runtime()?.block_on(Box::pin(cdc::run(flags))),
+        // It does one thing at a time, and waking other threads would cost much of its CPU time.
+        Command::Cdc(flags) => tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?
+            .block_on(Box::pin(cdc::run(flags))),
         Command::Usage(flags) => block_on(usage::run(flags)),
         Command::Policies(flags) => block_on(policies::run(flags)),
         Command::Sourcemaps(flags) => block_on(sourcemaps::run(flags)),

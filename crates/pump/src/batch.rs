@@ -1,152 +1,144 @@
-//! Batches changes into requests, and tracks the LSN that each response confirms.
+//! Numbers the changes of transactions, and collects those that are not stored yet into requests.
 
-use std::ops::Range;
+use std::collections::BTreeSet;
+use std::io::Write as _;
 
-use serde::Deserialize;
+use watershed_sources::cdc::checkpoint::{Position, REQUEST_CHANGES_MAX, Source};
 
-use crate::slot::Origin;
-use crate::{Lsn, PumpError, Settings, trace};
+use crate::change::{Begin, Change, Route, extend, quoted};
+use crate::{Lsn, Settings};
 
 /// Changes for one request: a JSON object a line.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Batch {
     pub(crate) body: Vec<u8>,
     pub(crate) changes: usize,
-    /// LSNs of its first and last change.
-    pub(crate) places: Range<Lsn>,
-    /// End of the last transaction that is complete once this batch is acknowledged.
-    pub(crate) confirms: Option<Lsn>,
+    /// Its changes, and those among them that are stored already.
+    span: usize,
+    /// The last of these, and the time of its commit.
+    pub(crate) last: Option<(Position, i64)>,
+    /// The end of the last transaction that is complete once this batch is acknowledged.
+    pub(crate) confirms: Lsn,
 }
 
-/// A record of wal2json.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Record {
-    Begin,
-    Commit,
-    /// A change, as it goes into a request.
-    Change(Vec<u8>),
-    /// A message: no change of a row.
-    Other,
+/// The members that name the origin of a line.
+pub(crate) fn origin(source: &Source) -> String {
+    let [cluster, database, slot] =
+        [&source.cluster, &source.database, &source.slot].map(|it| quoted(it));
+    format!(r#","cluster":{cluster},"database":{database},"slot":{slot}"#)
 }
 
-/// Collects changes into batches.
+/// The start of the line of a gap. `target` has the members of its table, or is empty for all tables.
+pub(crate) fn gap(at: Lsn, target: &str, reason: &str) -> String {
+    format!(
+        r#"{{"action":"G","lsn":"{at}"{target},"reason":{}"#,
+        quoted(reason)
+    )
+}
+
 #[derive(Debug)]
 pub(crate) struct Batcher {
-    /// Members that every change gets.
     origin: String,
     bytes_max: usize,
-    changes_max: usize,
+    /// The changes that are stored: all up to the first, and the others.
+    stored: (Position, BTreeSet<Position>),
     open: Batch,
-    in_transaction: bool,
-    /// The LSN of the last change, and the number of changes at that LSN.
-    run: (Lsn, u64),
-    /// The trace that the open transaction has named last.
-    traceparent: Option<String>,
-}
-
-/// Reading it walks over everything else: a record that is no JSON would make the node refuse its whole request.
-#[derive(Deserialize)]
-struct Head<'a> {
-    action: &'a str,
+    transaction: Option<Begin>,
+    /// The members that the transaction's changes share.
+    shared: String,
+    /// The position of its last change.
+    last: Option<Position>,
+    /// The trace that it has named last.
+    pub(crate) traceparent: Option<String>,
 }
 
 impl Batcher {
-    pub(crate) fn new(settings: &Settings, origin: &Origin) -> Self {
+    pub(crate) fn new(
+        settings: &Settings,
+        (source, stream): (&Source, &str),
+        stored: (Position, BTreeSet<Position>),
+    ) -> Self {
         Self {
-            origin: format!(
-                ",\"cluster\":{},\"database\":{}",
-                serde_json::Value::from(origin.cluster.as_str()),
-                serde_json::Value::from(origin.database.as_str())
-            ),
+            origin: format!(r#"{},"stream":{}"#, origin(source), quoted(stream)),
             bytes_max: settings.request_bytes_max,
-            changes_max: settings.request_changes_max,
+            stored,
             open: Batch::default(),
-            in_transaction: false,
-            run: (Lsn::default(), 0),
+            transaction: None,
+            shared: String::new(),
+            last: None,
             traceparent: None,
         }
     }
 
-    /// Parses the record at an LSN.
-    pub(crate) fn read(&mut self, at: Lsn, text: &[u8]) -> Result<Record, PumpError> {
-        let head: Head<'_> = serde_json::from_slice(text).map_err(|error| PumpError::NotJson {
-            at,
-            reason: error.to_string(),
-        })?;
-        Ok(match head.action {
-            "B" => Record::Begin,
-            "C" => Record::Commit,
-            "I" | "U" | "D" | "T" => Record::Change(self.line(at, text)?),
-            "M" => {
-                trace::apply(at, text, &mut self.traceparent);
-                Record::Other
-            }
-            _ => Record::Other,
-        })
+    pub(crate) fn begin(&mut self, begin: Begin) {
+        let time = chrono::DateTime::from_timestamp_micros(begin.time_us).unwrap_or_default();
+        let time = time.to_rfc3339_opts(chrono::SecondsFormat::Micros, true);
+        let xid = (begin.xid > 0).then(|| format!(r#","xid":{}"#, begin.xid));
+        let (xid, commit, origin) = (xid.unwrap_or_default(), begin.commit.0, &self.origin);
+        self.shared = format!(r#"{xid},"timestamp":"{time}","commit":{commit}{origin}"#);
+        (self.transaction, self.last, self.traceparent) = (Some(begin), None, None);
     }
 
-    /// The change with its origin and trace; where several are at one LSN, with their number.
-    fn line(&mut self, at: Lsn, text: &[u8]) -> Result<Vec<u8>, PumpError> {
-        self.run = if self.run.0 == at {
-            (at, self.run.1 + 1)
-        } else {
-            (at, 0)
-        };
-        let open = text.trim_ascii().strip_suffix(b"}").unwrap_or(text);
-        let mut line = Vec::with_capacity(open.len() + self.origin.len() + 32);
-        line.extend_from_slice(open);
-        line.extend_from_slice(self.origin.as_bytes());
-        if let Some(traceparent) = &self.traceparent {
-            line.extend_from_slice(format!(",\"traceparent\":\"{traceparent}\"").as_bytes());
-        }
-        if self.run.1 > 0 {
-            line.extend_from_slice(format!(",\"ordinal\":{}", self.run.1).as_bytes());
-        }
-        line.extend_from_slice(b"}\n");
-        match line.len() {
-            bytes if bytes > Settings::RECORD_BYTES_MAX => Err(PumpError::TooLarge {
-                at,
-                bytes,
-                max: Settings::RECORD_BYTES_MAX,
-            }),
-            _ => Ok(line),
-        }
-    }
-
-    pub(crate) fn begin(&mut self) {
-        self.in_transaction = true;
-        self.traceparent = None;
-        self.run = (Lsn::default(), 0);
+    pub(crate) fn xid(&self) -> u32 {
+        self.transaction.unwrap_or_default().xid
     }
 
     /// The transaction is complete: the response to this batch confirms it.
     pub(crate) fn commit(&mut self, end: Lsn) {
-        self.in_transaction = false;
-        self.open.confirms = Some(end);
+        self.transaction = None;
+        self.seen(end);
     }
 
     /// Everything below `end` was seen; confirmed with the batch, unless a transaction is half-way.
     pub(crate) fn seen(&mut self, end: Lsn) {
-        if !self.in_transaction {
-            self.open.confirms = self.open.confirms.max(Some(end));
+        if self.transaction.is_none() {
+            self.open.confirms = self.open.confirms.max(end);
         }
     }
 
-    pub(crate) fn has_space(&self, line: &[u8]) -> bool {
-        self.open.changes < self.changes_max && self.open.body.len() + line.len() <= self.bytes_max
+    pub(crate) fn change<'a>(&mut self, at: Lsn, change: Change<'a>, route: &'a Route) {
+        self.add(at, |out| change.write(at, route, out));
     }
 
-    pub(crate) fn push(&mut self, at: Lsn, line: &[u8]) {
-        assert!(
-            self.open.changes == 0 || self.has_space(line),
-            "invariant: a full batch is sent first"
-        );
-        if self.open.changes == 0 {
-            self.open.places.start = at;
+    /// Adds a gap after the transaction's last change.
+    pub(crate) fn gap(&mut self, target: &str, reason: &str) {
+        let at = Lsn(self.last.unwrap_or_default().lsn);
+        self.add(at, |out| extend(out, &[&gap(at, target, reason)]));
+    }
+
+    fn add(&mut self, at: Lsn, write: impl FnOnce(&mut Vec<u8>)) {
+        let begin = self.transaction.unwrap_or_default();
+        let earlier = self.last.filter(|last| last.lsn == at.0);
+        let position = Position {
+            commit: begin.commit.0,
+            lsn: at.0,
+            ordinal: earlier.map_or(0, |last| last.ordinal.wrapping_add(1)),
+        };
+        self.last = Some(position);
+        if position <= self.stored.0 {
+            return;
         }
-        self.open.places.end = at;
-        self.open.body.extend_from_slice(line);
+        self.open.span += 1;
+        self.open.last = Some((position, begin.time_us));
+        if self.stored.1.contains(&position) {
+            return;
+        }
+        let out = &mut self.open.body;
+        write(out);
+        extend(out, &[&self.shared]);
+        if let Some(traceparent) = &self.traceparent {
+            extend(out, &[",\"traceparent\":\"", traceparent, "\""]);
+        }
+        if position.ordinal > 0 {
+            drop(write!(out, ",\"ordinal\":{}", position.ordinal));
+        }
+        out.extend_from_slice(b"}\n");
         self.open.changes += 1;
+    }
+
+    /// Whether the batch must be sent before the next line.
+    pub(crate) fn is_full(&self) -> bool {
+        self.open.span >= REQUEST_CHANGES_MAX || self.open.body.len() >= self.bytes_max
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -162,103 +154,69 @@ impl Batcher {
 mod tests {
     use super::*;
 
-    fn batcher() -> Batcher {
-        let mut settings = Settings::new("postgres://db", "s", "http://n");
-        (settings.request_bytes_max, settings.request_changes_max) = (200, 3);
+    fn batcher(stored: &[(u64, u32)]) -> Batcher {
+        let source = Source {
+            cluster: "7".into(),
+            database: "a\"b".into(),
+            slot: "s".into(),
+        };
+        let mut stored = stored.iter().map(|&(lsn, ordinal)| Position {
+            commit: 9,
+            lsn,
+            ordinal,
+        });
+        let stored = (stored.next().unwrap_or_default(), stored.collect());
         Batcher::new(
-            &settings,
-            &Origin {
-                cluster: "7".into(),
-                database: "a\"b".into(),
-            },
+            &Settings::new("postgres://db", "s", "http://n"),
+            (&source, "x"),
+            stored,
         )
     }
 
-    fn line(batcher: &mut Batcher, at: u64, text: &str) -> String {
-        match batcher.read(Lsn(at), text.as_bytes()).unwrap() {
-            Record::Change(line) => String::from_utf8(line).unwrap(),
-            other => panic!("{other:?}"),
+    fn transaction(batcher: &mut Batcher, commit: u64, places: &[u64]) {
+        batcher.begin(Begin {
+            xid: 1,
+            commit: Lsn(commit),
+            time_us: 0,
+        });
+        for at in places {
+            let change = Change {
+                action: 'I',
+                ..Change::default()
+            };
+            batcher.change(Lsn(*at), change, &Route::default());
         }
     }
 
-    const INSERT: &str = r#"{"action":"I","n":1.10}"#;
-
     #[test]
-    fn changes_keep_their_bytes_and_get_their_origin_and_number() {
-        let mut batcher = batcher();
-        batcher.begin();
-        let first = line(&mut batcher, 5, INSERT);
+    fn changes_at_one_position_are_numbered_and_stored_ones_are_skipped() {
+        let mut batcher = batcher(&[(5, 0), (5, 2)]);
+        transaction(&mut batcher, 9, &[4, 5, 5, 5, 6]);
+        let batch = batcher.take();
+        let lines =
+            serde_json::Deserializer::from_slice(&batch.body).into_iter::<serde_json::Value>();
+        let places = lines.map(|line| {
+            line.map(|it| format!("{} {} {}", it["lsn"], it["ordinal"], it["database"]))
+                .unwrap()
+        });
         assert_eq!(
-            first,
-            "{\"action\":\"I\",\"n\":1.10,\"cluster\":\"7\",\"database\":\"a\\\"b\"}\n"
+            Vec::from_iter(places),
+            [r#""0/5" 1 "a\"b""#, r#""0/6" null "a\"b""#]
         );
-        assert!(line(&mut batcher, 5, INSERT).ends_with(",\"ordinal\":1}\n"));
-        assert!(line(&mut batcher, 5, INSERT).ends_with(",\"ordinal\":2}\n"));
-        assert_eq!(line(&mut batcher, 6, INSERT), first);
-        batcher.begin();
-        assert_eq!(
-            line(&mut batcher, 6, INSERT),
-            first,
-            "sent again from its beginning, a transaction counts the same"
-        );
+        assert_eq!((batch.changes, batch.span), (2, 3));
     }
 
     #[test]
-    fn begins_commits_and_messages_are_no_changes_and_nonsense_is_an_error() {
-        let mut batcher = batcher();
-        let mut read = |text: &str| batcher.read(Lsn(1), text.as_bytes());
-        assert_eq!(read(r#"{"action":"B"}"#).unwrap(), Record::Begin);
-        assert_eq!(read(r#"{"action":"C"}"#).unwrap(), Record::Commit);
-        assert_eq!(
-            read(r#"{"action":"M","content":"x"}"#).unwrap(),
-            Record::Other
-        );
-        for nonsense in [
-            "",
-            "{",
-            "[]",
-            r#"{"action":"I","n":NaN}"#,
-            r#"{"action":"I"} {}"#,
-            r#"{"xid":1}"#,
-        ] {
-            assert!(
-                matches!(read(nonsense), Err(PumpError::NotJson { at: Lsn(1), .. })),
-                "{nonsense}"
-            );
-        }
-        let huge = format!(
-            r#"{{"action":"I","n":"{}"}}"#,
-            "x".repeat(Settings::RECORD_BYTES_MAX)
-        );
-        assert!(matches!(read(&huge), Err(PumpError::TooLarge { .. })));
-    }
-
-    #[test]
-    fn a_batch_is_bounded_and_confirms_whole_transactions_only() {
-        let mut batcher = batcher();
-        batcher.begin();
-        assert!(batcher.has_space(&[0; 200]) && !batcher.has_space(&[0; 201]));
-        (1..=3).for_each(|at| batcher.push(Lsn(at), b"{}\n"));
-        assert!(!batcher.has_space(b"{}\n"), "three changes are the most");
+    fn batch_confirms_whole_transactions_only() {
+        let mut batcher = batcher(&[]);
+        transaction(&mut batcher, 8, &[1, 2]);
         batcher.seen(Lsn(90));
-        let half = batcher.take();
-        assert_eq!(
-            (half.changes, half.places, half.confirms),
-            (3, Lsn(1)..Lsn(3), None),
-            "the transaction goes on"
-        );
-        batcher.push(Lsn(4), b"{}\n");
+        assert_eq!(batcher.take().confirms, Lsn(0), "the transaction goes on");
         batcher.commit(Lsn(9));
-        batcher.begin();
-        batcher.push(Lsn(11), b"{}\n");
-        let rest = batcher.take();
-        assert_eq!(
-            (rest.changes, rest.confirms),
-            (2, Some(Lsn(9))),
-            "the next one is half-way"
-        );
+        transaction(&mut batcher, 14, &[11]);
+        assert_eq!(batcher.take().confirms, Lsn(9), "the next one is half-way");
         batcher.commit(Lsn(15));
         batcher.seen(Lsn(12));
-        assert_eq!(batcher.take().confirms, Some(Lsn(15)), "never back");
+        assert_eq!(batcher.take().confirms, Lsn(15), "never back");
     }
 }

@@ -1,10 +1,13 @@
-//! A connection to PostgreSQL in replication mode: start-up, simple queries, messages.
+//! A connection to PostgreSQL: start-up, simple queries, messages.
+
+use std::time::Duration;
 
 use bytes::{BufMut as _, BytesMut};
 use fallible_iterator::FallibleIterator as _;
 use postgres_protocol::authentication::{md5_hash, sasl};
-use postgres_protocol::message::backend::{self, ErrorFields, Message};
+use postgres_protocol::message::backend::{self, DataRowBody, ErrorFields, Message};
 use postgres_protocol::message::frontend;
+use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UnixStream};
 
@@ -16,9 +19,23 @@ use crate::{PumpError, ServerError};
 /// `CopyBothResponse`, which the protocol crate does not know.
 const COPY_BOTH_TAG: u8 = b'W';
 
-/// Fixes the format of values, because rows without a key are identified by their text.
-const OPTIONS: &str =
-    "-c datestyle=ISO -c intervalstyle=postgres -c extra_float_digits=3 -c timezone=UTC";
+/// Fixes the format of values, because rows without a key are identified by their text. A snapshot
+/// takes long, and waits for the node.
+const OPTIONS: &str = "-c datestyle=ISO -c intervalstyle=postgres -c extra_float_digits=3 -c timezone=UTC \
+    -c bytea_output=hex -c standard_conforming_strings=on -c client_min_messages=warning \
+    -c statement_timeout=0 -c idle_in_transaction_session_timeout=0";
+/// The bytes that are read at once.
+const INBOX_BYTES: usize = 256 << 10;
+/// A command that may wait for other transactions or scan a table gets this many times as long.
+const LONG_PATIENCE_FACTOR: u32 = 20;
+
+/// The use of a connection.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// Its statements give up rather than make the application wait behind them.
+    Sql,
+    Replication,
+}
 
 trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
@@ -26,6 +43,8 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 pub(crate) struct Connection {
     stream: Box<dyn Stream>,
     inbox: BytesMut,
+    /// The longest silence of the server.
+    patience: Duration,
 }
 
 /// A message, or the beginning of a copy in both directions.
@@ -39,8 +58,18 @@ pub(crate) type TextRow = Vec<Option<String>>;
 
 impl Connection {
     /// Connected, authenticated, ready for a query.
-    pub(crate) async fn open(address: &Address) -> Result<Self, PumpError> {
-        let first = match Self::open_with(address, address.ssl.first).await {
+    pub(crate) async fn open(
+        address: &Address,
+        mode: Mode,
+        patience: Duration,
+    ) -> Result<Self, PumpError> {
+        let open = |transport| {
+            within(
+                patience,
+                Box::pin(Self::open_with(address, transport, mode, patience)),
+            )
+        };
+        let first = match open(address.ssl.first).await {
             Ok(connection) => return Ok(connection),
             Err(error) => error,
         };
@@ -49,7 +78,7 @@ impl Connection {
             return Err(first);
         };
         // A wrong password, for example, is more useful than "this transport is not allowed".
-        Self::open_with(address, fallback).await.map_err(|second| {
+        open(fallback).await.map_err(|second| {
             if second.is_retryable() || matches!(first, PumpError::Tls(_)) {
                 second
             } else {
@@ -58,16 +87,27 @@ impl Connection {
         })
     }
 
-    async fn open_with(address: &Address, transport: Transport) -> Result<Self, PumpError> {
+    async fn open_with(
+        address: &Address,
+        transport: Transport,
+        mode: Mode,
+        patience: Duration,
+    ) -> Result<Self, PumpError> {
         let (stream, channel) = Box::pin(dial(address, transport)).await?;
         let mut connection = Self {
             stream,
             inbox: BytesMut::new(),
+            patience,
+        };
+        let (replication, lock_timeout) = match mode {
+            Mode::Sql => ("false", "500ms"),
+            Mode::Replication => ("database", "0"),
         };
         let parameters = [
             ("user", address.user.as_str()),
             ("database", &address.database),
-            ("replication", "database"),
+            ("replication", replication),
+            ("lock_timeout", lock_timeout),
             ("application_name", "watershed"),
             ("client_encoding", "UTF8"),
             ("options", OPTIONS),
@@ -162,27 +202,73 @@ impl Connection {
         }
     }
 
-    /// Rows of a simple query or a replication command.
+    /// Rows of simple queries, which are one transaction, or of a replication command.
     pub(crate) async fn query(&mut self, sql: &str) -> Result<Vec<TextRow>, PumpError> {
-        self.send(|out| frontend::query(sql, out)).await?;
+        self.send_query(sql).await?;
+        self.rows(self.patience).await
+    }
+
+    /// The results of a query whose only column is JSON.
+    pub(crate) async fn values<T: DeserializeOwned>(
+        &mut self,
+        sql: &str,
+    ) -> Result<Vec<T>, PumpError> {
+        let texts = self.query(sql).await?.into_iter().flatten().flatten();
+        let values: Result<_, _> = texts.map(|json| serde_json::from_str(&json)).collect();
+        values.map_err(|error| PumpError::Protocol(format!("an unexpected result: {error}")))
+    }
+
+    /// The same for one row.
+    pub(crate) async fn value<T: DeserializeOwned>(&mut self, sql: &str) -> Result<T, PumpError> {
+        let value = self.values(sql).await?.pop();
+        value.ok_or_else(|| unexpected("a query"))
+    }
+
+    pub(crate) fn long_patience(&self) -> Duration {
+        self.patience * LONG_PATIENCE_FACTOR
+    }
+
+    pub(crate) async fn send_query(&mut self, sql: &str) -> Result<(), PumpError> {
+        self.send(|out| frontend::query(sql, out)).await
+    }
+
+    /// All rows of the query that was sent.
+    pub(crate) async fn rows(&mut self, patience: Duration) -> Result<Vec<TextRow>, PumpError> {
         let mut rows = Vec::new();
+        while let Some(row) = self.next_row(patience).await? {
+            let texts =
+                (row.ranges()).map(|range| Ok(range.map(|range| text(&row.buffer()[range]))));
+            rows.push(texts.collect()?);
+        }
+        Ok(rows)
+    }
+
+    /// Its next row. After an error of the query, the connection takes the next one.
+    pub(crate) async fn next_row(
+        &mut self,
+        patience: Duration,
+    ) -> Result<Option<DataRowBody>, PumpError> {
+        let mut failure = None;
         loop {
-            match self.message().await? {
-                Message::DataRow(row) => {
-                    let texts = row
-                        .ranges()
-                        .map(|range| Ok(range.map(|range| text(&row.buffer()[range]))));
-                    rows.push(texts.collect()?);
+            match self.next_within(patience).await {
+                Ok(Incoming::Message(Message::DataRow(row))) => return Ok(Some(row)),
+                Ok(Incoming::Message(Message::ReadyForQuery(_))) => {
+                    return failure.map_or(Ok(None), Err);
                 }
-                Message::ReadyForQuery(_) => return Ok(rows),
-                _ => {}
+                Ok(_) => {}
+                Err(error @ (PumpError::Connection(_) | PumpError::Silent(_))) => {
+                    // The server names its reason before it ends a connection.
+                    failure.inspect(|reason| tracing::warn!(%reason, "the connection has ended"));
+                    return Err(error);
+                }
+                Err(error) => failure = Some(error),
             }
         }
     }
 
     /// Sends a command that begins a copy in both directions.
     pub(crate) async fn copy_both(&mut self, command: &str) -> Result<(), PumpError> {
-        self.send(|out| frontend::query(command, out)).await?;
+        self.send_query(command).await?;
         loop {
             match self.next().await? {
                 Incoming::CopyBoth => return Ok(()),
@@ -202,17 +288,36 @@ impl Connection {
     /// The next message; an error response is an error. Nothing is lost when it is dropped half-way. The largest message is
     /// PostgreSQL's own limit of a text, 1 GiB.
     pub(crate) async fn next(&mut self) -> Result<Incoming, PumpError> {
+        self.next_within(self.patience).await
+    }
+
+    async fn next_within(&mut self, patience: Duration) -> Result<Incoming, PumpError> {
         loop {
-            if let Some(incoming) = self.parse()? {
+            if let Some(incoming) = self.buffered()? {
                 return Ok(incoming);
             }
-            if self.stream.read_buf(&mut self.inbox).await? == 0 {
-                return Err(PumpError::closed());
-            }
+            within(patience, self.fill()).await?;
         }
     }
 
-    fn parse(&mut self) -> Result<Option<Incoming>, PumpError> {
+    /// Waits for more input, and returns its length. Cancel safe.
+    pub(crate) async fn fill(&mut self) -> Result<usize, PumpError> {
+        // The parser has reserved the space of a longer message. A new buffer frees that afterwards.
+        if self.inbox.len() < INBOX_BYTES
+            && self.inbox.capacity() - self.inbox.len() < INBOX_BYTES / 4
+        {
+            let mut inbox = BytesMut::with_capacity(self.inbox.len() + INBOX_BYTES);
+            inbox.extend_from_slice(&self.inbox);
+            self.inbox = inbox;
+        }
+        match self.stream.read_buf(&mut self.inbox).await? {
+            0 => Err(PumpError::closed()),
+            bytes => Ok(bytes),
+        }
+    }
+
+    /// The next message that has arrived whole.
+    pub(crate) fn buffered(&mut self) -> Result<Option<Incoming>, PumpError> {
         let Some(header) = backend::Header::parse(&self.inbox)? else {
             return Ok(None);
         };
@@ -236,8 +341,11 @@ impl Connection {
     ) -> Result<(), PumpError> {
         let mut out = BytesMut::new();
         write(&mut out)?;
-        self.stream.write_all(&out).await?;
-        Ok(self.stream.flush().await?)
+        let written = async {
+            self.stream.write_all(&out).await?;
+            Ok(self.stream.flush().await?)
+        };
+        within(self.patience, written).await
     }
 
     /// Writes a message of the copy.
@@ -268,6 +376,14 @@ impl Connection {
         })
         .await
     }
+}
+
+async fn within<T>(
+    patience: Duration,
+    work: impl Future<Output = Result<T, PumpError>>,
+) -> Result<T, PumpError> {
+    let done = tokio::time::timeout(patience, work).await;
+    done.unwrap_or(Err(PumpError::Silent(patience)))
 }
 
 /// As in libpq, a Unix socket is never encrypted.
@@ -309,7 +425,7 @@ fn text(bytes: &[u8]) -> String {
 }
 
 /// Message, detail and hint in one line.
-fn server_error(mut fields: ErrorFields<'_>) -> Result<ServerError, PumpError> {
+pub(crate) fn server_error(mut fields: ErrorFields<'_>) -> Result<ServerError, PumpError> {
     let (mut code, mut parts) = (String::new(), Vec::new());
     while let Some(field) = fields.next()? {
         match field.type_() {

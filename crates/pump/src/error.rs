@@ -36,52 +36,35 @@ pub enum PumpError {
     /// JSON is UTF-8.
     #[error("the database's encoding is {0}, must be UTF8")]
     Encoding(String),
-    /// There is no such slot.
-    #[error("there is no slot `{0}`: create it, or let the pump create it")]
-    SlotMissing(String),
-    /// The slot is of another plugin or another database.
-    #[error("slot `{slot}` is of {of}, must be of wal2json in database `{database}`")]
-    SlotForeign {
-        /// Its name.
-        slot: String,
-        /// Its plugin and database.
-        of: String,
-        /// Where it should be.
-        database: String,
-    },
-    /// The server kept as much of its log as it may, and the pump was away for longer.
-    #[error(
-        "slot `{0}` is lost: the server has removed what it needs; drop it and create it again"
-    )]
-    SlotLost(String),
+    /// A connection has sent nothing for this long.
+    #[error("no response within {0:?}")]
+    Silent(Duration),
+    /// The server or the slot is in a state that passes.
+    #[error("PostgreSQL: {0}")]
+    Waiting(String),
+    /// The errors of the [plan](crate::Plan), each on lines of its own.
+    #[error("cannot start:{0}")]
+    Problems(String),
     /// wal2json is not installed on the server, or not allowed there.
     #[error(
         "the server has no plugin wal2json, or `output_plugin_libraries` does not name it: {0}"
     )]
     PluginMissing(ServerError),
-    /// The role may not replicate.
-    #[error("the role may not replicate: it needs REPLICATION and, for tables, no more: {0}")]
+    /// The role may not replicate, or not read or publish a table.
+    #[error("the role lacks a right: {0}")]
     Permission(ServerError),
     /// `wal_level` is not `logical`, or there are no more slots or senders.
     #[error("the server is not set up for logical replication (wal_level = logical): {0}")]
     NotLogical(ServerError),
-    /// wal2json wrote what is no JSON object.
-    #[error("change at {at} is no JSON: {reason}")]
-    NotJson {
+    /// The plugin has sent a change that cannot be read.
+    #[error(
+        "the change at {at} cannot be read: {reason}; --skip-rejected goes on and records a gap"
+    )]
+    Unreadable {
         /// Its LSN.
         at: Lsn,
         /// Where it goes wrong.
         reason: String,
-    },
-    /// A change is larger than a request may be.
-    #[error("change at {at} has {bytes} bytes, limit {max}")]
-    TooLarge {
-        /// Its LSN.
-        at: Lsn,
-        /// Its bytes.
-        bytes: usize,
-        /// The limit.
-        max: usize,
     },
     /// The node is unreachable, times out, or requests a retry.
     #[error("node: {reason}")]
@@ -100,12 +83,12 @@ pub enum PumpError {
         reason: String,
     },
     /// The node took the request without some changes.
-    #[error("node: {count} changes from {from} to {to} are not acceptable: {reasons}")]
+    #[error(
+        "node: {count} changes up to {to} are not acceptable: {reasons}; --skip-rejected goes on and records a gap"
+    )]
     Rejected {
         /// The number of rejected changes.
         count: u64,
-        /// First change of the request.
-        from: Lsn,
         /// Last change of the request.
         to: Lsn,
         /// The node's message.
@@ -121,6 +104,17 @@ impl PumpError {
         }
     }
 
+    pub(crate) fn node_away(reason: impl Into<String>) -> Self {
+        Self::NodeAway {
+            reason: reason.into(),
+            retry_after: None,
+        }
+    }
+
+    pub(crate) fn is_refused_key(&self) -> bool {
+        matches!(self, Self::NodeRefuses { status: 401, .. })
+    }
+
     pub(crate) fn closed() -> Self {
         Self::Connection(std::io::Error::new(
             std::io::ErrorKind::UnexpectedEof,
@@ -132,7 +126,9 @@ impl PumpError {
     #[must_use]
     pub fn is_retryable(&self) -> bool {
         match self {
-            Self::Connection(_) | Self::NodeAway { .. } => true,
+            Self::Connection(_) | Self::Silent(_) | Self::Waiting(_) | Self::NodeAway { .. } => {
+                true
+            }
             Self::Server(error) => error.is_passing(),
             _ => false,
         }
@@ -150,12 +146,23 @@ pub struct ServerError {
 }
 
 impl ServerError {
+    pub(crate) fn is_lock_timeout(&self) -> bool {
+        self.code == "55P03"
+    }
+
+    /// That of a table, a column or a schema.
+    pub(crate) fn is_unknown_name(&self) -> bool {
+        ["42P01", "42703", "3F000"].contains(&self.code.as_str())
+    }
+
     /// Starting, stopping, out of connections, the slot still held by the connection before; insufficient resources.
     fn is_passing(&self) -> bool {
         const SLOT_IN_USE: &str = "55006";
         const IO_ERROR: &str = "58030";
         let class = self.code.get(..2).unwrap_or_default();
-        [SLOT_IN_USE, IO_ERROR].contains(&self.code.as_str()) || matches!(class, "08" | "53" | "57")
+        [SLOT_IN_USE, IO_ERROR].contains(&self.code.as_str())
+            || self.is_lock_timeout()
+            || matches!(class, "08" | "53" | "57")
     }
 
     /// The kinds that a person can cure get a name.

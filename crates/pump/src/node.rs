@@ -1,22 +1,23 @@
-//! The HTTP client for a node's `POST /v1/cdc`.
+//! The HTTP client for a node's `/v1/cdc` and its checkpoints.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, RETRY_AFTER};
-use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode, Uri};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use serde::Deserialize;
+use watershed_sources::cdc::checkpoint::{Progress, Resumption, Source};
 
 use crate::tls::Verify;
 use crate::{PumpError, Settings, TlsFiles};
 
-/// An answer is counts and a few reasons.
-const ANSWER_BYTES_MAX: usize = 64 * 1024;
+/// The largest response has the positions of one request.
+const ANSWER_BYTES_MAX: usize = 2 << 20;
 
 pub(crate) struct Node {
     client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
@@ -74,33 +75,105 @@ impl Node {
         })
     }
 
-    /// Sends one request and reads its answer.
-    pub(crate) async fn post(&self, body: Bytes) -> Result<Answer, PumpError> {
-        let answered = tokio::time::timeout(self.answer_timeout, self.exchange(body)).await;
+    /// Sends a request with so many changes.
+    pub(crate) async fn post(&self, body: Bytes, changes: u64) -> Result<Answer, PumpError> {
+        let (parts, body) = self.call(Method::POST, "", body).await?;
+        match answer(parts.status, &parts.headers, &body) {
+            Err(PumpError::NodeRefuses {
+                status: 400,
+                reason,
+            }) if reason.contains("no record was taken") => {
+                let reject = Reject {
+                    record: 0,
+                    field: "all".to_owned(),
+                    reason,
+                };
+                Ok(Answer {
+                    rejected: changes,
+                    rejects: vec![reject],
+                })
+            }
+            other => other,
+        }
+    }
+
+    /// The node's knowledge of a slot; `None` if it or a proxy does not offer that.
+    pub(crate) async fn resumption(
+        &self,
+        source: &Source,
+    ) -> Result<Option<Resumption>, PumpError> {
+        let pairs = [
+            ("cluster", &source.cluster),
+            ("database", &source.database),
+            ("slot", &source.slot),
+        ];
+        let query = url::form_urlencoded::Serializer::new(String::new())
+            .extend_pairs(pairs)
+            .finish();
+        let (parts, body) = self
+            .call(Method::GET, &format!("/checkpoint?{query}"), Bytes::new())
+            .await?;
+        match parts.status.as_u16() {
+            403..=405 => Ok(None),
+            _ => parsed(parts.status, &parts.headers, &body).map(Some),
+        }
+    }
+
+    pub(crate) async fn put_checkpoint(&self, progress: &Progress) -> Result<(), PumpError> {
+        #[derive(Deserialize)]
+        struct Stored {
+            #[serde(rename = "is_stored")]
+            _is_stored: bool,
+        }
+        let body = serde_json::json!(progress).to_string().into();
+        let (parts, body) = self.call(Method::POST, "/checkpoint", body).await?;
+        if parts.status == StatusCode::NOT_FOUND {
+            return Err(PumpError::node_away(
+                "this node has no checkpoints, although another had",
+            ));
+        }
+        parsed::<Stored>(parts.status, &parts.headers, &body).map(drop)
+    }
+
+    async fn call(
+        &self,
+        method: Method,
+        path: &str,
+        body: Bytes,
+    ) -> Result<(http::response::Parts, Bytes), PumpError> {
+        let answered =
+            tokio::time::timeout(self.answer_timeout, self.exchange(method, path, body)).await;
         answered.unwrap_or_else(|_elapsed| {
-            Err(away(format!(
+            Err(PumpError::node_away(format!(
                 "no response within {:?}",
                 self.answer_timeout
             )))
         })
     }
 
-    async fn exchange(&self, body: Bytes) -> Result<Answer, PumpError> {
-        let mut request = Request::post(self.uri.clone())
-            .body(Full::new(body))
-            .map_err(|error| away(error.to_string()))?;
+    async fn exchange(
+        &self,
+        method: Method,
+        path: &str,
+        body: Bytes,
+    ) -> Result<(http::response::Parts, Bytes), PumpError> {
+        let mut request = (Request::builder()
+            .method(method)
+            .uri(format!("{}{path}", self.uri)))
+        .body(Full::new(body))
+        .map_err(|error| PumpError::node_away(error.to_string()))?;
         *request.headers_mut() = self.headers.clone();
         let response = self
             .client
             .request(request)
             .await
-            .map_err(|error| away(chain(&error)))?;
+            .map_err(|error| PumpError::node_away(chain(&error)))?;
         let (parts, body) = response.into_parts();
         let body = Limited::new(body, ANSWER_BYTES_MAX)
             .collect()
             .await
-            .map_err(|error| away(error.to_string()))?;
-        answer(parts.status, &parts.headers, &body.to_bytes())
+            .map_err(|error| PumpError::node_away(error.to_string()))?;
+        Ok((parts, body.to_bytes()))
     }
 }
 
@@ -138,13 +211,6 @@ fn headers(given: &[(String, String)]) -> Result<HeaderMap, PumpError> {
     Ok(headers)
 }
 
-fn away(reason: String) -> PumpError {
-    PumpError::NodeAway {
-        reason,
-        retry_after: None,
-    }
-}
-
 /// An error and what caused it: the outermost says little.
 fn chain(error: &dyn std::error::Error) -> String {
     let causes = std::iter::successors(Some(error), |error| error.source());
@@ -154,17 +220,25 @@ fn chain(error: &dyn std::error::Error) -> String {
         .join(": ")
 }
 
-/// A success must be an answer of ours: a proxy's page is no acknowledgement.
 fn answer(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Result<Answer, PumpError> {
     #[derive(Deserialize)]
     struct Accepted {
         #[serde(rename = "accepted")]
         _accepted: u64,
     }
-    let is_ours = serde_json::from_slice::<Accepted>(body).is_ok();
-    if status == StatusCode::OK && is_ours {
-        return serde_json::from_slice(body)
-            .map_err(|error| away(format!("invalid response: {error}")));
+    parsed::<Accepted>(status, headers, body)?;
+    serde_json::from_slice(body)
+        .map_err(|error| PumpError::node_away(format!("invalid response: {error}")))
+}
+
+/// A success must be a response of ours: a proxy's page is no acknowledgement.
+fn parsed<'a, T: Deserialize<'a>>(
+    status: StatusCode,
+    headers: &HeaderMap,
+    body: &'a [u8],
+) -> Result<T, PumpError> {
+    if let (StatusCode::OK, Ok(ours)) = (status, serde_json::from_slice(body)) {
+        return Ok(ours);
     }
     let reason = String::from_utf8_lossy(body)
         .chars()

@@ -5,19 +5,21 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use postgres_protocol::message::backend::Message;
 
-use crate::connection::{Connection, Incoming};
+use crate::connection::{Connection, Incoming, server_error};
 use crate::{Lsn, PumpError};
 
 /// Seconds from 1970 to 2000, PostgreSQL's epoch.
-const EPOCH_SECONDS: u64 = 946_684_800;
+pub(crate) const EPOCH_SECONDS: u64 = 946_684_800;
 
 /// A message from the server.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Frame {
     /// A record and its LSN: that of the change; for a commit, the end of the transaction.
-    Data { at: Lsn, text: Bytes },
+    Data { at: Lsn, bytes: Bytes },
     /// Everything up to `end` was decoded, and what belongs to the stream sent before.
     KeepAlive { end: Lsn, wants_reply: bool },
+    /// A warning of the server or the plugin.
+    Notice(String),
 }
 
 /// A stream of changes.
@@ -33,11 +35,21 @@ impl Replication {
         Ok(Self(connection))
     }
 
-    /// The next frame. Cancel safe.
-    pub(crate) async fn next(&mut self) -> Result<Frame, PumpError> {
-        loop {
-            match self.0.next().await? {
-                Incoming::Message(Message::CopyData(body)) => return frame(body.into_bytes()),
+    /// Waits for more input, and returns its length. Cancel safe.
+    pub(crate) async fn fill(&mut self) -> Result<usize, PumpError> {
+        self.0.fill().await
+    }
+
+    /// The next frame that has arrived whole.
+    pub(crate) fn buffered(&mut self) -> Result<Option<Frame>, PumpError> {
+        while let Some(incoming) = self.0.buffered()? {
+            match incoming {
+                Incoming::Message(Message::CopyData(body)) => {
+                    return frame(body.into_bytes()).map(Some);
+                }
+                Incoming::Message(Message::NoticeResponse(body)) => {
+                    return Ok(Some(Frame::Notice(server_error(body.fields())?.message)));
+                }
                 Incoming::Message(
                     Message::CopyDone | Message::CommandComplete(_) | Message::ReadyForQuery(_),
                 ) => {
@@ -46,9 +58,10 @@ impl Replication {
                 _ => {}
             }
         }
+        Ok(None)
     }
 
-    /// Allows the server to discard its log below `confirmed`.
+    /// Allows the server to discard its log below `confirmed`, and requests a reply.
     pub(crate) async fn confirm(&mut self, confirmed: Lsn) -> Result<(), PumpError> {
         self.0
             .send_copy_data(&status(confirmed, SystemTime::now()))
@@ -74,7 +87,7 @@ fn frame(mut bytes: Bytes) -> Result<Frame, PumpError> {
             bytes.advance(1);
             let at = Lsn(bytes.get_u64());
             bytes.advance(2 * 8);
-            Ok(Frame::Data { at, text: bytes })
+            Ok(Frame::Data { at, bytes })
         }
         Some(b'k') if bytes.len() >= KEEP_ALIVE => {
             bytes.advance(1);
@@ -102,7 +115,7 @@ fn status(confirmed: Lsn, now: SystemTime) -> BytesMut {
     out.put_u8(b'r');
     (0..3).for_each(|_| out.put_u64(confirmed.0));
     out.put_u64(micros);
-    out.put_u8(0);
+    out.put_u8(1);
     out
 }
 
@@ -124,7 +137,7 @@ mod tests {
             frame(data.clone().into()).unwrap(),
             Frame::Data {
                 at: Lsn(7),
-                text: Bytes::from_static(b"{}")
+                bytes: Bytes::from_static(b"{}")
             }
         );
         let alive = [

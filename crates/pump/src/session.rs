@@ -1,261 +1,449 @@
-//! One replication session: read, batch, deliver, confirm.
+//! One attempt: connect, check, find the place to resume at, copy the existing rows, and stream.
 
-use std::future::Future;
-use std::pin::pin;
 use std::time::Duration;
 
-use bytes::Bytes;
-use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep, sleep_until, timeout};
+use tokio::time::Instant;
+use watershed_sources::cdc::checkpoint::{Checkpoint, Resumption};
 
 use crate::address::Address;
-use crate::batch::{Batch, Batcher, Record};
-use crate::connection::Connection;
-use crate::node::{Answer, Node};
-use crate::replication::{Frame, Replication};
-use crate::waits::Waits;
-use crate::{Lsn, PumpError, Report, Settings, slot};
+use crate::batch::Batcher;
+use crate::catalog::Catalog;
+use crate::change::Begin;
+use crate::checkpoint::{Found, Start};
+use crate::connection::{Connection, Mode};
+use crate::database::{Database, Memory, Plugin};
+use crate::delivery::Delivery;
+use crate::publication::{self, Publication};
+use crate::replication::Replication;
+use crate::selection::Selection;
+use crate::server::Server;
+use crate::slot::{self, Kind, Origin};
+use crate::snapshot::Copy;
+use crate::stream::Stream;
+use crate::{Lsn, Plan, PumpError, Report, Settings, Stop, pgoutput, wal2json};
 
-/// The time that a request in flight gets at shutdown.
-const STOP_GRACE: Duration = Duration::from_secs(5);
+/// The first release that decodes on a standby.
+const STANDBY_VERSION: u32 = 160_000;
 
 /// State that outlives a connection.
 pub(crate) struct Session {
     settings: Settings,
     address: Address,
-    node: Node,
-    report: Report,
+    selection: Selection,
+    memory: Memory,
+    delivery: Delivery,
+    /// The longest silence of the server.
+    pub(crate) patience: Duration,
+    /// Whether the plan has been checked and logged.
+    has_started: bool,
 }
 
-/// State of an open connection.
-struct Streaming {
-    stream: Replication,
-    batcher: Batcher,
-    status: Interval,
-    /// When the first change of the open batch has waited long enough.
-    due: Option<Instant>,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Flow {
-    Goes,
-    Stopped,
+/// An attempt whose connections are open.
+struct Attempt<'a> {
+    settings: &'a Settings,
+    delivery: &'a mut Delivery,
+    database: Database<'a>,
+    connection: Connection,
+    origin: Origin,
 }
 
 impl Session {
     pub(crate) fn new(settings: Settings) -> Result<Self, PumpError> {
         settings.check()?;
-        let (address, node) = (Address::parse(&settings.url)?, Node::new(&settings)?);
         Ok(Self {
+            address: Address::parse(&settings.url)?,
+            selection: Selection::new(&settings)?,
+            memory: Memory::default(),
+            delivery: Delivery::new(&settings)?,
+            patience: settings.read_timeout,
+            has_started: false,
             settings,
-            address,
-            node,
-            report: Report::default(),
         })
     }
 
     pub(crate) fn report(&self) -> Report {
-        self.report
+        self.delivery.report
     }
 
-    pub(crate) fn waits(&self) -> Waits {
-        Waits::new(self.settings.wait_min, self.settings.wait_max)
-    }
-
-    /// Connects and pumps until `shutdown`.
-    pub(crate) async fn run(
+    /// Opens both connections. Without the right to replicate, the plan can still be made.
+    async fn open(
         &mut self,
-        shutdown: impl Future<Output = ()> + Clone,
-    ) -> Result<(), PumpError> {
-        let mut streaming = tokio::select! {
-            streaming = self.connect() => streaming?,
-            () = shutdown.clone() => return Ok(()),
-        };
-        while self.step(&mut streaming, shutdown.clone()).await? == Flow::Goes {}
-        let Streaming { mut stream, .. } = streaming;
-        let good_bye = async {
-            stream.confirm(self.report.confirmed).await?;
-            stream.finish().await
-        };
-        // If the last confirmation is lost, the slot only repeats changes.
-        match timeout(STOP_GRACE, good_bye).await {
-            Ok(Ok(())) => tracing::info!(confirmed = %self.report.confirmed, "stopped"),
-            Ok(Err(error)) => tracing::warn!(%error, "stopped without a good-bye"),
-            Err(_elapsed) => tracing::warn!("stopped; PostgreSQL did not answer the good-bye"),
-        }
-        Ok(())
-    }
-
-    async fn connect(&self) -> Result<Streaming, PumpError> {
-        let mut connection = Connection::open(&self.address).await?;
-        let origin = slot::origin(&mut connection).await?;
-        slot::ensure(&mut connection, &self.settings, &origin).await?;
-        let stream = Replication::start(connection, &slot::start_command(&self.settings)).await?;
-        tracing::info!(slot = %self.settings.slot, database = %origin.database, to = %self.settings.to, "streaming");
-        let mut status = interval(self.settings.status_interval);
-        status.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Ok(Streaming {
-            stream,
-            batcher: Batcher::new(&self.settings, &origin),
-            status,
-            due: None,
-        })
-    }
-
-    async fn step(
-        &mut self,
-        streaming: &mut Streaming,
-        shutdown: impl Future<Output = ()> + Clone,
-    ) -> Result<Flow, PumpError> {
-        let due = streaming.due;
-        tokio::select! {
-            biased;
-            () = shutdown.clone() => Ok(Flow::Stopped),
-            _ = streaming.status.tick() => {
-                streaming.stream.confirm(self.report.confirmed).await?;
-                Ok(Flow::Goes)
-            }
-            () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => self.deliver(streaming, shutdown).await,
-            frame = streaming.stream.next() => self.take(streaming, frame?, shutdown).await,
-        }
-    }
-
-    async fn take(
-        &mut self,
-        streaming: &mut Streaming,
-        frame: Frame,
-        shutdown: impl Future<Output = ()> + Clone,
-    ) -> Result<Flow, PumpError> {
-        match frame {
-            Frame::KeepAlive { end, wants_reply } => {
-                streaming.batcher.seen(end);
-                self.confirm_if_idle(streaming);
-                if wants_reply {
-                    streaming.stream.confirm(self.report.confirmed).await?;
+    ) -> Result<
+        (
+            Database<'_>,
+            Option<(Connection, Origin)>,
+            &Settings,
+            &mut Delivery,
+        ),
+        PumpError,
+    > {
+        let settings = &self.settings;
+        let mut sql = Connection::open(&self.address, Mode::Sql, self.patience).await?;
+        let server = Server::read(&mut sql, &settings.slot).await?;
+        let mut replication =
+            match Connection::open(&self.address, Mode::Replication, self.patience).await {
+                Ok(mut connection) => {
+                    let origin = Origin::read(&mut connection).await?;
+                    self.delivery.source.cluster.clone_from(&origin.cluster);
+                    self.delivery.source.database.clone_from(&server.database);
+                    Some((connection, origin))
                 }
-            }
-            Frame::Data { at, text } => match self.read(streaming, at, &text)? {
-                Record::Begin => streaming.batcher.begin(),
-                Record::Commit => {
-                    streaming.batcher.commit(at);
-                    self.confirm_if_idle(streaming);
-                }
-                Record::Change(line) => {
-                    if !streaming.batcher.is_empty() && !streaming.batcher.has_space(&line) {
-                        let flow = self.deliver(streaming, shutdown).await?;
-                        if flow == Flow::Stopped {
-                            return Ok(flow);
-                        }
-                    }
-                    streaming.batcher.push(at, &line);
-                    streaming
-                        .due
-                        .get_or_insert_with(|| Instant::now() + self.settings.linger);
-                }
-                Record::Other => {}
-            },
-        }
-        Ok(Flow::Goes)
-    }
-
-    /// A change that can never be delivered ends the pump, unless `skip_rejected` is set.
-    fn read(
-        &mut self,
-        streaming: &mut Streaming,
-        at: Lsn,
-        text: &[u8],
-    ) -> Result<Record, PumpError> {
-        match streaming.batcher.read(at, text) {
-            Err(error) if self.settings.skip_rejected => {
-                tracing::error!(%error, "skipped a change");
-                self.report.rejected += 1;
-                Ok(Record::Other)
-            }
-            read => read,
-        }
-    }
-
-    /// Without changes that wait for an answer, what was seen is done.
-    fn confirm_if_idle(&mut self, streaming: &mut Streaming) {
-        if streaming.batcher.is_empty() {
-            self.confirmed(&streaming.batcher.take());
-        }
-    }
-
-    fn confirmed(&mut self, batch: &Batch) {
-        self.report.confirmed = self
-            .report
-            .confirmed
-            .max(batch.confirms.unwrap_or_default());
-    }
-
-    /// Sends the open batch until it is acknowledged, and keeps the replication connection alive.
-    async fn deliver(
-        &mut self,
-        streaming: &mut Streaming,
-        shutdown: impl Future<Output = ()> + Clone,
-    ) -> Result<Flow, PumpError> {
-        streaming.due = None;
-        let mut batch = streaming.batcher.take();
-        let body = Bytes::from(std::mem::take(&mut batch.body));
-        let answer = {
-            let mut answered = pin!(post_until_answered(&self.node, body, self.waits()));
-            let mut stopped = pin!(async {
-                shutdown.await;
-                sleep(STOP_GRACE).await;
-            });
-            loop {
-                tokio::select! {
-                    answer = &mut answered => break answer?,
-                    _ = streaming.status.tick() => streaming.stream.confirm(self.report.confirmed).await?,
-                    () = &mut stopped => return Ok(Flow::Stopped),
-                }
-            }
-        };
-        self.count(&batch, &answer)?;
-        streaming.stream.confirm(self.report.confirmed).await?;
-        Ok(Flow::Goes)
-    }
-
-    fn count(&mut self, batch: &Batch, answer: &Answer) -> Result<(), PumpError> {
-        if answer.rejected > 0 {
-            let (count, reasons) = (answer.rejected, answer.reasons());
-            let error = PumpError::Rejected {
-                count,
-                from: batch.places.start,
-                to: batch.places.end,
-                reasons,
+                Err(PumpError::Permission(_)) => None,
+                Err(error) => return Err(error),
             };
-            if !self.settings.skip_rejected {
-                return Err(error);
-            }
-            tracing::error!(%error, "skipped a change");
+        let slot = server.slot.as_ref();
+        let is_copy = slot.map_or(self.has_started, |slot| slot.synced);
+        if server.is_standby && (server.version < STANDBY_VERSION || is_copy) {
+            return Err(PumpError::Waiting("the server is a standby".to_owned()));
         }
-        self.report.rejected += answer.rejected;
-        self.report.changes += (batch.changes as u64).saturating_sub(answer.rejected);
-        self.report.requests += 1;
-        self.confirmed(batch);
-        Ok(())
+        let connection = replication.as_mut().map(|(connection, _)| connection);
+        let plugin = choose_plugin(settings, &server, &mut sql, connection).await?;
+        let mut database = Database {
+            sql,
+            server,
+            catalog: Catalog::default(),
+            plugin,
+            publications: Vec::new(),
+            selection: &self.selection,
+            slot: &settings.slot,
+            memory: &mut self.memory,
+            next_watch: Instant::now(),
+        };
+        database.read_catalog().await?;
+        database.read_publications().await?;
+        Ok((database, replication, settings, &mut self.delivery))
+    }
+
+    pub(crate) async fn plan(&mut self) -> Result<Plan, PumpError> {
+        let (database, replication, settings, delivery) = self.open().await?;
+        let known = delivery.resumption().await;
+        Ok(plan(
+            &database,
+            settings,
+            replication.is_some(),
+            &known,
+            delivery,
+        ))
+    }
+
+    /// Connects, and sends changes until a stop is requested.
+    pub(crate) async fn run(&mut self, stop: &Stop) -> Result<(), PumpError> {
+        let (has_started, patience) = (self.has_started, self.patience);
+        let mut is_checked = false;
+        let result = async {
+            let Some((attempt, known)) = stop
+                .unless_requested(Box::pin(self.check(has_started)))
+                .await
+                .transpose()?
+            else {
+                return Ok(());
+            };
+            is_checked = true;
+            Box::pin(attempt.run(known, stop, patience)).await
+        };
+        let result = result.await;
+        self.has_started |= is_checked;
+        result
+    }
+
+    async fn check(
+        &mut self,
+        has_started: bool,
+    ) -> Result<(Attempt<'_>, Result<Resumption, PumpError>), PumpError> {
+        let (database, replication, settings, delivery) = self.open().await?;
+        // The slot is read first. So the checkpoint is not behind it, even if another command has just ended.
+        let known = delivery.resumption().await;
+        let (plan, slot) = (
+            plan(&database, settings, replication.is_some(), &known, delivery),
+            database.server.usable_slot(),
+        );
+        let is_new_plan =
+            !has_started && (!plan.is_possible() || slot.is_none_or(|it| it.active_pid.is_none()));
+        if is_new_plan {
+            plan.log();
+        }
+        if slot.is_none()
+            && !settings.create_slot
+            && let Ok(Resumption {
+                checkpoint: Some(checkpoint),
+                ..
+            }) = &known
+        {
+            delivery.checkpoint = checkpoint.clone();
+            delivery
+                .gap("the slot is missing or lost, and no changes arrive")
+                .await?;
+        }
+        // Later, a table that was dropped must not end a stream that works.
+        let is_fatal = !plan.is_possible() && (!has_started || slot.is_none());
+        let Some((connection, origin)) = replication.filter(|_| !is_fatal) else {
+            return Err(PumpError::Problems(plan.errors()));
+        };
+        if let Some(pid) = slot.and_then(|slot| slot.active_pid) {
+            return Err(PumpError::Waiting(format!(
+                "process {pid} is using the slot"
+            )));
+        }
+        let attempt = Attempt {
+            settings,
+            delivery,
+            database,
+            connection,
+            origin,
+        };
+        Ok((attempt, known))
     }
 }
 
-/// Sends a request until the node accepts it or refuses it permanently.
-async fn post_until_answered(
-    node: &Node,
-    body: Bytes,
-    mut waits: Waits,
-) -> Result<Answer, PumpError> {
-    loop {
-        let error = match node.post(body.clone()).await {
-            Err(error) if error.is_retryable() => error,
-            answered => return answered,
+fn plan(
+    database: &Database<'_>,
+    settings: &Settings,
+    may_replicate: bool,
+    known: &Result<Resumption, PumpError>,
+    delivery: &Delivery,
+) -> Plan {
+    let kept = known
+        .as_ref()
+        .map_or(Some(&[][..]), |it| it.keep_columns.as_deref());
+    let is_copied = |it: &Checkpoint| it.snapshot.is_some_and(|snapshot| snapshot.is_done);
+    let is_done = known
+        .as_ref()
+        .is_ok_and(|it| it.checkpoint.as_ref().is_some_and(is_copied));
+    let mut plan = Plan::new(
+        database,
+        &Settings {
+            snapshot: settings.snapshot && !is_done,
+            ..settings.clone()
+        },
+        kept,
+    );
+    if !may_replicate {
+        let role = &database.server.role_sql;
+        let text = format!("role {role} may not replicate: it needs REPLICATION");
+        plan.problem(true, text, format!("ALTER ROLE {role} REPLICATION;"));
+    }
+    match known {
+        Err(error) => plan.problem(
+            !error.is_retryable(),
+            error.to_string(),
+            "check --to and the key",
+        ),
+        Ok(_) if !delivery.has_checkpoints => {
+            let text = "the node has no checkpoints: it may store credentials and repeated changes, and takes no gap and no snapshot";
+            plan.problem(
+                settings.snapshot,
+                text,
+                "upgrade it to 0.1.5, and let /v1/cdc/checkpoint through to it",
+            );
+        }
+        Ok(_) => {}
+    }
+    plan
+}
+
+/// A slot keeps its plugin. A new one has wal2json if the server has it, and nothing asks for `pgoutput`.
+async fn choose_plugin(
+    settings: &Settings,
+    server: &Server,
+    sql: &mut Connection,
+    replication: Option<&mut Connection>,
+) -> Result<Plugin, PumpError> {
+    if !settings.publications.is_empty() {
+        let publications = settings.publications.clone();
+        return Ok(Plugin::Pgoutput {
+            publications,
+            are_own: false,
+        });
+    }
+    let publications = publication::own_names(&settings.slot);
+    let is_wal2json = match (server.usable_slot(), replication) {
+        (Some(slot), _) => slot.plugin.as_deref() != Some(pgoutput::NAME),
+        _ if !Publication::read(sql, &publications, true)
+            .await?
+            .is_empty() =>
+        {
+            false
+        }
+        (None, Some(connection)) if server.is_logical => slot::has_wal2json(connection).await?,
+        (None, _) => true,
+    };
+    Ok(match is_wal2json {
+        true => Plugin::Wal2json,
+        false => Plugin::Pgoutput {
+            publications,
+            are_own: true,
+        },
+    })
+}
+
+impl Attempt<'_> {
+    async fn run(
+        mut self,
+        known: Result<Resumption, PumpError>,
+        stop: &Stop,
+        patience: Duration,
+    ) -> Result<(), PumpError> {
+        let Some((start, snapshot)) = stop
+            .unless_requested(Box::pin(self.start(known)))
+            .await
+            .transpose()?
+        else {
+            return Ok(());
         };
-        let retry_after = if let PumpError::NodeAway { retry_after, .. } = &error {
-            *retry_after
+        let checkpoint = &self.delivery.checkpoint;
+        if checkpoint
+            .snapshot
+            .map_or(self.settings.snapshot, |it| !it.is_done)
+            && !Box::pin(self.copy(snapshot, stop)).await?
+        {
+            return Ok(());
+        }
+        let options = match &self.database.plugin {
+            Plugin::Pgoutput { publications, .. } => pgoutput::options(publications),
+            Plugin::Wal2json => {
+                let (catalog, selection) = (&self.database.catalog, self.database.selection);
+                // Any table may become a partition of a selected one.
+                let has_parent = catalog
+                    .selected(selection)
+                    .values()
+                    .any(|it| it.0.is_partitioned);
+                let skipped = (catalog.tables.values())
+                    .filter(|it| !has_parent && catalog.target(it, selection).is_none());
+                wal2json::options(skipped.map(|it| (&*it.schema, &*it.name)))
+            }
+        };
+        let (settings, checkpoint) = (self.settings, &self.delivery.checkpoint);
+        let command = slot::start_command(&settings.slot, Lsn(checkpoint.confirmed), &options);
+        let replication = Replication::start(self.connection, &command).await?;
+        tracing::info!(slot = %settings.slot, from = %Lsn(checkpoint.confirmed), to = %settings.to, "streaming");
+        let stream = (&self.delivery.source, &*checkpoint.stream);
+        let batcher = Batcher::new(settings, stream, (checkpoint.stored, start.stored));
+        let stream = Stream::new(
+            (replication, batcher),
+            &mut self.database,
+            self.delivery,
+            settings,
+        );
+        Box::pin(stream.run(stop, patience)).await
+    }
+
+    /// Makes the slot if need be, and records a gap and the first checkpoint. Returns the snapshot of a new slot.
+    async fn start(
+        &mut self,
+        known: Result<Resumption, PumpError>,
+    ) -> Result<(Start, Option<Begin>), PumpError> {
+        let (settings, server) = (self.settings, &self.database.server);
+        let (time_us, was_lost) = (server.time_us, server.slot.is_some());
+        let confirmed = server
+            .usable_slot()
+            .map(|slot| slot.confirmed_flush_lsn.unwrap_or_default());
+        // A plain slot is made even without the node, so that it keeps the changes from now on.
+        let known = match known {
+            Err(error) if confirmed.is_none() && (was_lost || settings.snapshot) => {
+                return Err(error);
+            }
+            known => known,
+        };
+        let is_new = confirmed.is_none();
+        let checkpoint = known.as_ref().ok().and_then(|it| it.checkpoint.clone());
+        let timeline = checkpoint
+            .as_ref()
+            .map_or(self.origin.timeline, |it| it.timeline);
+        let end = self.origin.end_of(timeline, &mut self.connection).await?;
+        let confirmed = match confirmed {
+            Some(confirmed) => Box::pin(self.keep_slot()).await.map(|()| confirmed)?,
+            None => Box::pin(self.create_slot(was_lost && checkpoint.is_none())).await?,
+        };
+        let found = Found {
+            confirmed,
+            is_new,
+            timeline: self.origin.timeline,
+            end,
+            time_us,
+        };
+        let start = Start::new(known?, found);
+        self.delivery.checkpoint = checkpoint.unwrap_or_default();
+        if let Some(reason) = &start.gap {
+            self.delivery.gap(reason).await?;
+        }
+        self.delivery.checkpoint = start.checkpoint.clone();
+        self.delivery.save(&self.database.server).await?;
+        let snapshot = Begin {
+            xid: 0,
+            commit: confirmed,
+            time_us,
+        };
+        Ok((start, (is_new && settings.snapshot).then_some(snapshot)))
+    }
+
+    /// The publications are brought up to date first, because the node may be away for long.
+    async fn keep_slot(&mut self) -> Result<(), PumpError> {
+        self.database.watch().await?;
+        let server = &self.database.server;
+        if self.settings.create_slot
+            && server.has_failover()
+            && server.slot.as_ref().is_some_and(|it| !it.failover)
+        {
+            let command = format!(
+                "ALTER_REPLICATION_SLOT \"{}\" (FAILOVER true)",
+                self.settings.slot
+            );
+            self.connection.query(&command).await?;
+        }
+        Ok(())
+    }
+
+    /// Without a checkpoint, only a lost slot shows that there was an earlier one.
+    async fn create_slot(&mut self, needs_gap: bool) -> Result<Lsn, PumpError> {
+        let name = &self.settings.slot;
+        if needs_gap {
+            self.delivery
+                .gap("the slot was lost: the server has removed the log that it needed")
+                .await?;
+        }
+        if self.database.server.slot.is_some() {
+            slot::remove(&mut self.connection, name).await?;
+        }
+        self.database.prepare().await?;
+        let kind = if self.database.server.has_failover() {
+            Kind::Failover
         } else {
-            None
+            Kind::Plain
         };
-        let wait = waits.next_wait().max(retry_after.unwrap_or_default());
-        tracing::warn!(%error, ?wait, "not taken, sent again later");
-        sleep(wait).await;
+        let slot = (name.as_str(), self.database.plugin.name(), kind);
+        let start = slot::create(&mut self.connection, slot, self.settings.snapshot).await?;
+        tracing::info!(slot = %name, %start, "created");
+        Ok(start)
+    }
+
+    /// Copies the rows in the snapshot of the new slot, or else of a temporary one. Returns whether all are copied.
+    async fn copy(&mut self, of_slot: Option<Begin>, stop: &Stop) -> Result<bool, PumpError> {
+        let name = slot::temporary_name();
+        let at = match of_slot {
+            Some(at) => at,
+            None => Begin {
+                xid: 0,
+                time_us: self.database.server.time_us,
+                commit: slot::create(
+                    &mut self.connection,
+                    (&name, pgoutput::NAME, Kind::Temporary),
+                    true,
+                )
+                .await?,
+            },
+        };
+        let copy = Copy {
+            connection: &mut self.connection,
+            database: &mut self.database,
+            delivery: self.delivery,
+            settings: self.settings,
+            stop,
+            at,
+        };
+        let is_done = copy.run().await?;
+        if is_done && of_slot.is_none() {
+            slot::remove(&mut self.connection, &name).await?;
+        }
+        Ok(is_done)
     }
 }

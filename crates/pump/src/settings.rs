@@ -16,32 +16,40 @@ pub struct Settings {
     pub create_slot: bool,
     /// Tables as `schema.table`, `*` for all of a schema or all schemas; none is all tables.
     pub tables: Vec<String>,
+    /// Tables in the same form that are not sent.
+    pub excluded_tables: Vec<String>,
+    /// Columns as `schema.table.column` that are not sent.
+    pub excluded_columns: Vec<String>,
+    /// The publications that `pgoutput` sends. Without any, the plugin is wal2json if the server has it.
+    pub publications: Vec<String>,
+    /// Whether to copy the existing rows first.
+    pub snapshot: bool,
+    /// The longest silence of the server, after which the connection is opened again.
+    pub read_timeout: Duration,
     /// The node: `http://host:port` or `https://host:port`.
     pub to: String,
     /// Certificates for an `https://` node.
     pub tls: TlsFiles,
     /// Headers of every request: the tenant, a credential.
     pub headers: Vec<(String, String)>,
-    /// Bytes of a request; a record that is larger goes alone.
+    /// The bytes after which a request is sent.
     pub request_bytes_max: usize,
-    /// Changes in a request.
-    pub request_changes_max: usize,
     /// The time that a change waits for others before it is sent.
     pub linger: Duration,
     /// Timeout of a request to the node.
     pub answer_timeout: Duration,
-    /// Interval of status updates to PostgreSQL; well below its `wal_sender_timeout`.
+    /// Interval of checkpoints, and of status updates to PostgreSQL; well below its `wal_sender_timeout`.
     pub status_interval: Duration,
     /// The first wait after a failure.
     pub wait_min: Duration,
     /// The longest wait between attempts, jitter aside.
     pub wait_max: Duration,
-    /// Log and skip changes that the node rejects. Otherwise they stop the pump.
+    /// Skip changes that the node rejects, and record a gap. Otherwise they stop the pump.
     pub skip_rejected: bool,
 }
 
 impl Settings {
-    /// The node's own limit of a request, bytes; a larger record cannot be delivered.
+    /// The bytes of a change. The largest values of a larger one are cut.
     pub const RECORD_BYTES_MAX: usize = 16 * 1024 * 1024;
 
     /// Uses defaults for all other settings.
@@ -51,16 +59,20 @@ impl Settings {
             slot: slot.into(),
             create_slot: false,
             tables: Vec::new(),
+            excluded_tables: Vec::new(),
+            excluded_columns: Vec::new(),
+            publications: Vec::new(),
+            snapshot: false,
+            read_timeout: Duration::from_secs(30),
             to: to.into(),
             tls: TlsFiles::default(),
             headers: Vec::new(),
             request_bytes_max: 1024 * 1024,
-            request_changes_max: 10_000,
             linger: Duration::from_millis(20),
             answer_timeout: Duration::from_secs(30),
-            status_interval: Duration::from_secs(10),
+            status_interval: Duration::from_secs(5),
             wait_min: Duration::from_millis(100),
-            wait_max: Duration::from_secs(30),
+            wait_max: Duration::from_secs(3),
             skip_rejected: false,
         }
     }
@@ -84,10 +96,10 @@ impl Settings {
                 format!("must be 1 to {}", Self::RECORD_BYTES_MAX),
             ));
         }
-        if self.request_changes_max == 0 || self.status_interval.is_zero() {
+        if self.status_interval.is_zero() || self.read_timeout < 2 * self.status_interval {
             return Err(PumpError::setting(
-                "request_changes_max, status_interval",
-                "must be more than 0",
+                "read_timeout",
+                "must be at least twice status_interval, which is more than 0",
             ));
         }
         Ok(())
@@ -133,9 +145,9 @@ mod tests {
                 .contains("request_bytes_max")
         );
         assert!(
-            with(|settings| settings.request_changes_max = 0)
+            with(|settings| settings.read_timeout = Duration::ZERO)
                 .unwrap_err()
-                .contains("request_changes_max")
+                .contains("read_timeout")
         );
         let shown = format!(
             "{:?}",

@@ -1,142 +1,130 @@
-//! Finds or creates the replication slot, and starts its stream.
+//! The commands of a replication connection, before its stream begins.
 
 use watershed_schema::sql::literal;
 
-use crate::connection::{Connection, TextRow};
-use crate::{PumpError, Settings};
+use crate::connection::Connection;
+use crate::{Lsn, PumpError, wal2json};
 
-/// The server and database that the changes come from. LSNs of two servers may be equal, these are not.
+/// The log that the changes come from. LSNs of two servers may be equal, these are not.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Origin {
     /// The cluster's identifier, made when it was initialised.
     pub(crate) cluster: String,
-    pub(crate) database: String,
+    /// It grows when a standby is promoted.
+    pub(crate) timeline: u32,
+    end: Lsn,
 }
 
-pub(crate) async fn origin(connection: &mut Connection) -> Result<Origin, PumpError> {
-    let rows = connection.query("IDENTIFY_SYSTEM").await?;
-    let value = |place: usize| {
-        rows.first()
-            .and_then(|row| row.get(place).cloned().flatten())
-    };
-    let (cluster, database) = (value(0), value(3));
-    let origin = cluster
-        .zip(database)
-        .map(|(cluster, database)| Origin { cluster, database });
-    origin.ok_or_else(|| PumpError::Protocol("IDENTIFY_SYSTEM names no database".to_owned()))
-}
-
-/// Finds the slot or, if it may, creates it.
-pub(crate) async fn ensure(
-    connection: &mut Connection,
-    settings: &Settings,
-    origin: &Origin,
-) -> Result<(), PumpError> {
-    let slot = &settings.slot;
-    let found =
-        "SELECT plugin, database, wal_status FROM pg_catalog.pg_replication_slots WHERE slot_name";
-    match connection
-        .query(&format!("{found} = '{slot}'"))
-        .await?
+fn parsed<T: std::str::FromStr>(
+    rows: &[Vec<Option<String>>],
+    column: usize,
+) -> Result<T, PumpError> {
+    let value = rows
         .first()
-    {
-        Some(row) => check(slot, row, origin),
-        None if settings.create_slot => {
-            connection
-                .query(&format!(
-                    "CREATE_REPLICATION_SLOT \"{slot}\" LOGICAL wal2json NOEXPORT_SNAPSHOT"
-                ))
-                .await?;
-            tracing::info!(%slot, "created");
-            Ok(())
+        .and_then(|row| row.get(column)?.as_ref()?.parse().ok());
+    value
+        .ok_or_else(|| PumpError::Protocol("unexpected result of a replication command".to_owned()))
+}
+
+impl Origin {
+    pub(crate) async fn read(connection: &mut Connection) -> Result<Self, PumpError> {
+        let rows = connection.query("IDENTIFY_SYSTEM").await?;
+        Ok(Self {
+            cluster: parsed(&rows, 0)?,
+            timeline: parsed(&rows, 1)?,
+            end: parsed(&rows, 2)?,
+        })
+    }
+
+    /// The position up to which this server has the log of a timeline; 0 if it has another history.
+    pub(crate) async fn end_of(
+        &self,
+        timeline: u32,
+        connection: &mut Connection,
+    ) -> Result<Lsn, PumpError> {
+        if timeline >= self.timeline {
+            return Ok(if timeline == self.timeline {
+                self.end
+            } else {
+                Lsn(0)
+            });
         }
-        None => Err(PumpError::SlotMissing(slot.clone())),
-    }
-}
-
-fn check(slot: &str, row: &TextRow, origin: &Origin) -> Result<(), PumpError> {
-    let value = |place: usize| {
-        row.get(place)
-            .and_then(Option::as_deref)
-            .unwrap_or("nothing")
-    };
-    let (plugin, database) = (value(0), value(1));
-    if (plugin, database) != ("wal2json", &origin.database) {
-        let of = format!("{plugin} in database `{database}`");
-        return Err(PumpError::SlotForeign {
-            slot: slot.to_owned(),
-            of,
-            database: origin.database.clone(),
+        let command = format!("TIMELINE_HISTORY {}", self.timeline);
+        let history: String = parsed(&connection.query(&command).await?, 1)?;
+        let end = history.lines().find_map(|line| {
+            let mut parts = line.split_ascii_whitespace();
+            (parts.next()?.parse() == Ok(timeline)).then(|| parts.next()?.parse().ok())?
         });
+        Ok(end.unwrap_or_default())
     }
-    if value(2) == "lost" {
-        Err(PumpError::SlotLost(slot.to_owned()))
+}
+
+/// The kinds of new slots.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Plain,
+    Failover,
+    /// It ends with its connection.
+    Temporary,
+}
+
+/// Creates a slot, and returns its first position. That waits for the transactions that are running.
+/// With `uses_snapshot`, the connection is left in a transaction that sees the database at that position.
+pub(crate) async fn create(
+    connection: &mut Connection,
+    (name, plugin, kind): (&str, &str, Kind),
+    uses_snapshot: bool,
+) -> Result<Lsn, PumpError> {
+    if uses_snapshot {
+        connection
+            .query("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ")
+            .await?;
+    }
+    let options = match (kind, uses_snapshot) {
+        (Kind::Failover, true) => "(SNAPSHOT 'use', FAILOVER true)",
+        (Kind::Failover, false) => "(SNAPSHOT 'nothing', FAILOVER true)",
+        (_, true) => "USE_SNAPSHOT",
+        (_, false) => "NOEXPORT_SNAPSHOT",
+    };
+    let temporary = if kind == Kind::Temporary {
+        "TEMPORARY"
     } else {
-        Ok(())
-    }
+        ""
+    };
+    let command =
+        format!("CREATE_REPLICATION_SLOT \"{name}\" {temporary} LOGICAL {plugin} {options}");
+    connection.send_query(&command).await?;
+    parsed(&connection.rows(connection.long_patience()).await?, 1)
 }
 
-/// The command that begins the stream, at the position that the slot has confirmed.
-/// Options: <https://github.com/eulerto/wal2json#parameters>.
-pub(crate) fn start_command(settings: &Settings) -> String {
-    let mut options = vec![("format-version", "2".to_owned())];
-    for on in [
-        "include-lsn",
-        "include-xids",
-        "include-timestamp",
-        "include-pk",
-        "include-transaction",
-    ] {
-        options.push((on, "on".to_owned()));
-    }
-    if !settings.tables.is_empty() {
-        options.push(("add-tables", settings.tables.join(",")));
-    }
-    let options: Vec<_> = options
-        .iter()
-        .map(|(name, value)| format!("\"{name}\" {}", literal(value)))
-        .collect();
-    format!(
-        "START_REPLICATION SLOT \"{}\" LOGICAL 0/0 ({})",
-        settings.slot,
-        options.join(", ")
-    )
+pub(crate) async fn remove(connection: &mut Connection, name: &str) -> Result<(), PumpError> {
+    let command = format!("DROP_REPLICATION_SLOT \"{name}\"");
+    connection.query(&command).await.map(drop)
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// A name for a temporary slot.
+pub(crate) fn temporary_name() -> String {
+    format!("watershed_{}", crate::checkpoint::random_name())
+}
 
-    #[test]
-    fn the_stream_begins_with_a_quoted_list_of_options() {
-        let mut settings = Settings::new("postgres://db", "s", "http://n");
-        assert!(
-            start_command(&settings)
-                .starts_with("START_REPLICATION SLOT \"s\" LOGICAL 0/0 (\"format-version\" '2', ")
-        );
-        settings.tables = vec!["public.o'clock".into(), "shop.*".into()];
-        assert!(start_command(&settings).ends_with("\"add-tables\" 'public.o''clock,shop.*')"));
-    }
+/// Whether the server has wal2json. No catalog lists plugins, so this tries one.
+pub(crate) async fn has_wal2json(connection: &mut Connection) -> Result<bool, PumpError> {
+    let name = temporary_name();
+    connection.query("SET lock_timeout = '100ms'").await?;
+    let has = match create(connection, (&name, wal2json::NAME, Kind::Temporary), false).await {
+        Ok(_) => remove(connection, &name).await.map(|()| true),
+        Err(PumpError::PluginMissing(_)) => Ok(false),
+        // It was loaded before the wait for other transactions.
+        Err(PumpError::Server(error)) if error.is_lock_timeout() => Ok(true),
+        Err(error) => Err(error),
+    }?;
+    connection.query("RESET lock_timeout").await?;
+    Ok(has)
+}
 
-    #[test]
-    fn a_slot_of_others_is_not_touched() {
-        let origin = Origin {
-            cluster: "7".into(),
-            database: "shop".into(),
-        };
-        let row = |texts: [&str; 3]| texts.map(|text| Some(text.to_owned())).to_vec();
-        assert!(check("s", &row(["wal2json", "shop", "reserved"]), &origin).is_ok());
-        let foreign = check("s", &row(["pgoutput", "shop", "reserved"]), &origin)
-            .unwrap_err()
-            .to_string();
-        assert!(foreign.contains("is of pgoutput"), "{foreign}");
-        assert!(matches!(
-            check("s", &row(["wal2json", "else", "reserved"]), &origin),
-            Err(PumpError::SlotForeign { .. })
-        ));
-        assert!(matches!(
-            check("s", &row(["wal2json", "shop", "lost"]), &origin),
-            Err(PumpError::SlotLost(_))
-        ));
-    }
+/// The command that begins the stream, with the transactions that commit at `from` or later.
+pub(crate) fn start_command(slot: &str, from: Lsn, options: &[(&str, String)]) -> String {
+    let options = (options.iter()).map(|(name, value)| format!("\"{name}\" {}", literal(value)));
+    let options = Vec::from_iter(options).join(", ");
+    format!("START_REPLICATION SLOT \"{slot}\" LOGICAL {from} ({options})")
 }

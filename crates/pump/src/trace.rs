@@ -1,32 +1,23 @@
 //! The trace of a transaction: `pg_logical_emit_message(true, 'traceparent', …)` names it for the changes that follow.
 
-use serde::Deserialize;
-
 use crate::Lsn;
 
-const PREFIX: &str = "traceparent";
+pub(crate) const PREFIX: &str = "traceparent";
 
-#[derive(Deserialize)]
-struct Message {
-    transactional: bool,
-    prefix: String,
-    content: String,
-}
-
-/// Applies a message of wal2json. Content that is empty or invalid ends the previous trace.
-pub(crate) fn apply(at: Lsn, record: &[u8], traceparent: &mut Option<String>) {
-    // The content of a message may be binary.
-    let message = serde_json::from_str::<Message>(&String::from_utf8_lossy(record)).ok();
-    let Some(message) = message.filter(|message| message.prefix == PREFIX) else {
-        return;
-    };
-    if !message.transactional {
+/// Applies a message with this prefix. Content that is empty or invalid ends the previous trace.
+pub(crate) fn apply(
+    at: Lsn,
+    is_transactional: bool,
+    content: &str,
+    traceparent: &mut Option<String>,
+) {
+    if !is_transactional {
         tracing::warn!(%at, "ignored a traceparent outside its transaction; pass true as the first argument of pg_logical_emit_message");
         return;
     }
-    *traceparent = is_valid(&message.content).then(|| message.content.clone());
-    if traceparent.is_none() && !message.content.is_empty() {
-        let content: String = message.content.chars().take(100).collect();
+    *traceparent = is_valid(content).then(|| content.to_owned());
+    if traceparent.is_none() && !content.is_empty() {
+        let content: String = content.chars().take(100).collect();
         tracing::warn!(%at, ?content, "ignored a traceparent that is not 2, 32, 16 and 2 hexadecimal digits joined by dashes");
     }
 }
@@ -49,9 +40,8 @@ mod tests {
         for (place, old) in valid.char_indices() {
             for new in (0..=u8::MAX).map(char::from) {
                 let content = format!("{}{new}{}", &valid[..place], &valid[place + 1..]);
-                let record = serde_json::json!({ "transactional": true, "prefix": PREFIX, "content": content });
                 let mut traceparent = Some("earlier".to_owned());
-                apply(Lsn(1), record.to_string().as_bytes(), &mut traceparent);
+                apply(Lsn(1), true, &content, &mut traceparent);
                 let is_kept = new == old || (old != '-' && new.is_ascii_hexdigit());
                 assert_eq!(traceparent, is_kept.then_some(content));
             }

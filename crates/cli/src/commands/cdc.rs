@@ -8,11 +8,12 @@ use crate::signals;
 use crate::target::Access;
 
 pub(crate) const EXAMPLES: &str = "Examples:
-  watershed cdc postgres --url postgres://repl:secret@127.0.0.1/shop --slot watershed --create-slot
+  watershed cdc postgres --url postgres://repl:secret@127.0.0.1/shop --slot watershed --create-slot --dry-run
+  watershed cdc postgres --url postgres://repl:secret@127.0.0.1/shop --slot watershed --create-slot --snapshot
   WATERSHED_POSTGRES_URL=postgres:///shop?host=/run/postgresql watershed cdc postgres --slot watershed --table 'public.*'
 
-The server needs `wal_level = logical` and the plugin wal2json; the role needs REPLICATION. A slot keeps the server's log
-until its changes are durable here: drop an unused slot with SELECT pg_drop_replication_slot('watershed').";
+The server needs `wal_level = logical`, and the role REPLICATION. A slot keeps the server's log until its changes are
+durable here: drop an unused slot with SELECT pg_drop_replication_slot('watershed').";
 
 #[derive(Args)]
 pub(crate) struct Flags {
@@ -22,7 +23,7 @@ pub(crate) struct Flags {
 
 #[derive(Subcommand)]
 enum Database {
-    /// Stream the changes of a PostgreSQL database from a wal2json slot, until SIGTERM or Ctrl-C.
+    /// Stream the changes of a PostgreSQL database from a replication slot, until SIGTERM or Ctrl-C.
     #[command(after_help = EXAMPLES)]
     Postgres(Postgres),
 }
@@ -41,12 +42,27 @@ struct Postgres {
     /// Name of the replication slot.
     #[arg(long, value_name = "NAME")]
     slot: String,
-    /// Create the slot if there is none. Changes before it are not seen.
+    /// Create the slot if there is none, or if it is lost. Changes before it are not seen.
     #[arg(long)]
     create_slot: bool,
     /// Table as schema.table, `*` for all; several may be given; none is all tables.
     #[arg(long = "table", value_name = "TABLE")]
     tables: Vec<String>,
+    /// Table that is not sent, in the same form; several may be given.
+    #[arg(long = "exclude-table", value_name = "TABLE")]
+    excluded_tables: Vec<String>,
+    /// Column that is not sent, as schema.table.column; `*` is any schema or table; several may be given.
+    #[arg(long = "exclude-column", value_name = "COLUMN")]
+    excluded_columns: Vec<String>,
+    /// Publication that pgoutput sends. Without one, the plugin is wal2json if the server has it.
+    #[arg(long = "publication", value_name = "NAME")]
+    publications: Vec<String>,
+    /// Copy the existing rows first. An interrupted copy goes on, and a finished one is not repeated.
+    #[arg(long)]
+    snapshot: bool,
+    /// List the tables, the hidden columns and the problems, and change nothing.
+    #[arg(long)]
+    dry_run: bool,
     /// HTTP address of a node.
     #[arg(
         long,
@@ -58,7 +74,7 @@ struct Postgres {
     /// Tenant to send to. Not needed with a key for a single tenant.
     #[arg(long, env = "WATERSHED_TENANT", value_name = "NAME")]
     tenant: Option<String>,
-    /// Skip changes that the node rejects, instead of exiting.
+    /// Skip changes that the node rejects and record a gap, instead of exiting.
     #[arg(long)]
     skip_rejected: bool,
     #[command(flatten)]
@@ -70,6 +86,10 @@ impl Postgres {
         let mut settings = Settings::new(self.url, self.slot, self.to);
         settings.create_slot = self.create_slot;
         settings.tables = self.tables;
+        settings.excluded_tables = self.excluded_tables;
+        settings.excluded_columns = self.excluded_columns;
+        settings.publications = self.publications;
+        settings.snapshot = self.snapshot;
         settings.headers.extend(
             self.tenant
                 .map(|tenant| ("x-scope-orgid".to_owned(), tenant)),
@@ -92,6 +112,14 @@ impl Postgres {
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     watershed_node::init_telemetry(&watershed_node::Config::default()).map_err(Failure::Usage)?;
     let Database::Postgres(postgres) = flags.database;
+    if postgres.dry_run {
+        let plan = watershed_pump::plan(postgres.settings()?).await?;
+        out::data(&plan.to_string())?;
+        return match plan.is_possible() {
+            true => Ok(()),
+            false => Err(Failure::refused("the command would not start")),
+        };
+    }
     let report = watershed_pump::run(postgres.settings()?, signals::shutdown_signal()?).await?;
     out::print_note(&format!(
         "{} changes in {} requests, {} passed over; the slot is confirmed up to {}",
