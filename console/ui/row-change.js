@@ -40,7 +40,9 @@ export function differences(event, earlier = new Map()) {
   const isWhole = event.db_system === "mongodb" && old.size > 0;
   const sent = (/** @type {string | undefined} */ value) => (value && PLACEHOLDER.test(value) ? undefined : value);
   const isInsert = !isUpdate(event) && now.size > 0;
-  const names = new Set([...now.keys(), ...old.keys(), ...(now.size > 0 ? [] : earlier.keys())]);
+  // An update of a row leaves out the large values that it has not changed.
+  const keepsOthers = now.size === 0 || (isUpdate(event) && event.db_system !== "mongodb");
+  const names = new Set([...now.keys(), ...old.keys(), ...(keepsOthers ? earlier.keys() : [])]);
   return [...names].map((name) => {
     const after = sent(now.get(name));
     const before = isInsert ? undefined : (sent(old.get(name)) ?? (isWhole ? undefined : earlier.get(name)));
@@ -78,12 +80,15 @@ export function rowChange(event, earlier) {
         : [cellValue(after), " ", state === "unknown" && h("small", "muted", "old value not sent")];
     return h("div", state, h("dt", {}, name), h("dd", {}, values));
   };
+  const hasHidden = same.some(({ after }) => after === '"[redacted]"');
   const isInferred = unknown.length < differences(event).filter(({ state }) => state === "unknown").length;
   return h(
     "div",
     "row-change",
     h("dl", {}, [...changed, ...unknown].map(line)),
-    same.length === columns.length && isUpdate(event) && h("p", "muted", "No value changed."),
+    same.length === columns.length &&
+      isUpdate(event) &&
+      h("p", "muted", hasHidden ? "No visible value changed." : "No value changed."),
     same.length > 0 && h("details", {}, h("summary", "muted", `${same.length} unchanged`), h("dl", {}, same.map(line))),
     isInferred && h("p", "muted", "Old values not sent: compared with the previous stored change."),
     unknown.length > 0 && !earlier && identityHint(event),

@@ -79,6 +79,44 @@ test("a row's history is two clicks away, compares with the previous change and 
   assert.match(page.url(), new RegExp(`id=${SHARED}`));
 });
 
+test("a row belongs to its database, keeps an unchanged large value, and shows a gap", async () => {
+  const record = (database, action, values, more = {}) => ({
+    ...{ action, cluster: "7", database, schema: "public", table: "users", lsn: `0/${lsn++}`, pk: [{ name: "id" }] },
+    ...{ timestamp: START + lsn, ...more },
+    [action === "D" ? "identity" : "columns"]: Object.entries(values).map(([name, value]) => ({ name, value })),
+  });
+  await server.json("/v1/cdc", [
+    record("shop", "I", { id: 1, name: "Ada", bio: "long" }),
+    record("staging", "I", { id: 1, name: "Bob" }),
+    record("shop", "U", { id: 1, name: "Eve" }),
+    record("staging", "D", { id: 1 }),
+  ]);
+  await visit(page, server, "rows");
+  assert.match(await page.locator("tbody").innerText(), /users shop.public\s+2\s[^]*users staging.public\s+2\s/);
+  const states = async () => {
+    await visit(page, server, "rows", { table: "users", id: "1" });
+    return (await page.locator("main .card").allInnerTexts()).map((text) => text.replace(/\s+/g, " "));
+  };
+  const [deleted, , living, changes] = await states();
+  assert.equal(deleted.trim(), "Deleted staging.public.users");
+  assert.equal(living, "Latest values shop.public.users id 1 name Eve bio (from an earlier change) long");
+  assert.match(changes, /name Ada → Eve/);
+
+  await server.json("/v1/cdc", record("shop", "G", {}, { table: undefined, schema: undefined, reason: "the slot is new" }));
+  const [other, , doubted, withGap] = await states();
+  assert.equal(other, deleted);
+  assert.match(doubted, /^Latest values before a gap .* name Eve/);
+  assert.match(withGap, /gap Changes may be missing here: the slot is new/);
+  for (const [parameters, has] of [
+    [{}, true],
+    [{ table: "users", database: "shop" }, true],
+    [{ table: "users", database: "staging" }, false],
+  ]) {
+    await visit(page, server, "rows", parameters);
+    assert.equal(/1 gap[^]*all tables of shop\s+the slot is new/.test(await page.locator("main").innerText()), has);
+  }
+});
+
 test("numbers keep their digits, and nothing is compared across a truncation or a large value", async () => {
   const at = (/** @type {string} */ operation, more = {}) => change(operation, { table: "sums", ...more });
   const truncate = () => at("TRUNCATE", { primaryKey: undefined });

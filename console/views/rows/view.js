@@ -13,7 +13,8 @@ import { region } from "../../ui/region.js";
 import { cellValue, differences } from "../../ui/row-change.js";
 import { table } from "../../ui/table.js";
 import { personLink } from "../../ui/visits.js";
-import { findAuthors, isRemoval, loadChanges, rowKey, withValues } from "./changes.js";
+import { findAuthors, isGap, isRemoval, loadChanges, ORIGIN, placeOf, rowKey, tableOf, withValues } from "./changes.js";
+import { gapsCard, loadGaps, withGaps } from "./gaps.js";
 import { history } from "./history.js";
 import { operationBadge } from "./parts.js";
 
@@ -34,16 +35,26 @@ export default function rows(page, signal) {
     : [searchBox(signal, "Search: db_row_id:5 OR db_after.status:failed"), ...rangePicker(signal)];
   page.append(toolbar("Rows", path, controls), h("div", "split", content, detailsPanel(signal)));
   return () => {
-    const [table, schema, id] = ["table", "schema", "id"].map((name) => param(name));
+    const [table, schema, database, server, id] = ["table", "schema", "database", "server", "id"].map((name) =>
+      param(name),
+    );
     path.replaceChildren();
     if (table) path.append(h("a", { href: link("rows") }, "Tables"), muted("/"));
-    if (table) path.append(id ? h("a", { href: link("rows", { table, schema }) }, table) : h("b", {}, table));
+    if (table)
+      path.append(id ? h("a", { href: link("rows", { table, schema, database, server }) }, table) : h("b", {}, table));
     if (table && id) path.append(muted("/"), h("b", "clip", id));
-    content.load([table, schema, param("q"), rangeKey()], !table ? tables : id ? history : recentRows);
+    content.load([table, schema, database, server, param("q"), rangeKey()], id && table ? history : list);
   };
 }
 
 const selection = () => `${rangeSql(currentRange())} AND ${searchSql(param("q"))}`;
+
+/** The tables, or the rows of one. Gaps are shown whatever the search is. @param {AbortSignal} signal */
+async function list(signal) {
+  const gaps = loadGaps(rangeSql(currentRange()), signal);
+  const [found, content] = await Promise.all([gaps, param("table") ? recentRows(gaps, signal) : tables(signal)]);
+  return [gapsCard(found), content];
+}
 
 const nothing = () =>
   card(
@@ -62,15 +73,16 @@ async function tables(signal) {
     (name) => `count(*) FILTER (WHERE db_operation = '${name}') AS "${name}"`,
   );
   const found = await sql(
-    `SELECT db_name, db_table, count(*) AS changes, ${counts}, max(timestamp) AS timestamp FROM events
-    WHERE event_type = 'cdc' AND db_table IS NOT NULL AND ${selection()} GROUP BY 1, 2 ORDER BY 3 DESC, 2 LIMIT ${TABLES_MAX}`,
+    `SELECT db_name, db_table, ${ORIGIN}, count(*) AS changes, ${counts}, max(timestamp) AS timestamp FROM events
+    WHERE event_type = 'cdc' AND db_table IS NOT NULL AND db_operation IS DISTINCT FROM 'GAP' AND ${selection()}
+    GROUP BY 1, 2, 3, 4 ORDER BY 5 DESC, 2, 3 LIMIT ${TABLES_MAX}`,
     signal,
   );
   if (found.length === 0) return nothing();
-  const name = (/** @type {Row} */ { db_name: schema, db_table: table }) => [
-    h("a", { href: link("rows", { table, schema, q: param("q") }) }, table),
+  const name = (/** @type {Row} */ row) => [
+    h("a", { href: link("rows", { ...tableOf(row), q: param("q") }) }, row.db_table),
     " ",
-    muted(schema),
+    muted(placeOf(row, found)),
   ];
   return card(
     heading(
@@ -90,12 +102,13 @@ async function tables(signal) {
   );
 }
 
-/** @param {AbortSignal} signal */
-async function recentRows(signal) {
+/** @param {Promise<Row[]>} gaps @param {AbortSignal} signal */
+async function recentRows(gaps, signal) {
   const events = await loadChanges(selection(), CHANGES_MAX, signal);
   if (events.length === 0) return nothing();
-  // A search leaves gaps, across which values cannot be compared.
-  const changes = param("q") ? events.flatMap((event) => withValues([event])) : withValues(events);
+  // A search leaves changes out, across which values cannot be compared.
+  const all = param("q") ? events.flatMap((event) => withValues([event])) : withValues(withGaps(events, await gaps));
+  const changes = all.filter(({ event }) => !isGap(event));
   const byRow = Map.groupBy(changes, ({ event }) => (event.db_row_id === undefined ? event : rowKey(event)));
   const newest = [...byRow.values()].slice(0, ROWS_MAX).map(([change]) => change);
   const authorOf = await findAuthors(
@@ -107,20 +120,20 @@ async function recentRows(signal) {
     return person ? personLink(person) : muted(service);
   };
   const isCut = events.length === CHANGES_MAX || byRow.size > ROWS_MAX;
-  const list = table(newest, [
+  const rows = table(newest, [
     { title: "Row", cell: ({ event }) => rowLink(event) },
     { title: "Last change", cell: summary },
     { title: "By", cell: ({ event }) => author(event) },
     { title: "Time", numeric: true, sortBy: ({ event }) => event.timestamp, cell: ({ event }) => lastChange(event) },
   ]);
-  list.classList.add("recent");
-  return card(heading(plural(newest.length, "row"), isCut && muted("Rows that changed earlier are left out")), list);
+  rows.classList.add("recent");
+  return card(heading(plural(newest.length, "row"), isCut && muted("Rows that changed earlier are left out")), rows);
 }
 
 /** @param {Row} event */
 function rowLink(event) {
-  const { db_table: table, db_name: schema, db_row_id: id } = event;
-  const href = id ? link("rows", { table, schema, id }) : linkWith({ event: refOf(event) });
+  const id = event.db_row_id;
+  const href = id ? link("rows", { ...tableOf(event), id }) : linkWith({ event: refOf(event) });
   return h("a", { class: "mono", href }, id || (event.db_operation === "TRUNCATE" ? "all rows" : "no key"));
 }
 
