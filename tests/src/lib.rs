@@ -24,7 +24,8 @@ pub mod server;
 pub mod workerd;
 
 use arrow::array::AsArray;
-use arrow::datatypes::Int64Type;
+use arrow::compute::cast;
+use arrow::datatypes::{DataType, Int64Type};
 use watershed_client::{Client, Error};
 pub use watershed_test_support::{binary, seed, target, until};
 
@@ -73,12 +74,8 @@ pub async fn texts(client: &Client, sql: &str) -> Vec<String> {
     let text = |value: Option<&str>| value.unwrap_or("-").to_owned();
     rows.iter()
         .flat_map(|batch| {
-            batch
-                .column(0)
-                .as_string::<i32>()
-                .iter()
-                .map(text)
-                .collect::<Vec<_>>()
+            let column = cast(batch.column(0), &DataType::Utf8).expect("texts");
+            Vec::from_iter(column.as_string::<i32>().iter().map(text))
         })
         .collect()
 }

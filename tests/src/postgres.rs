@@ -30,11 +30,72 @@ const ALWAYS: [(&str, &str); 4] = [
     ("timezone", "UTC"),
 ];
 
+/// A release of PostgreSQL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Release {
+    /// Debian's, with wal2json.
+    Debian,
+    /// The newest of conda-forge, which has no other plugin than its own.
+    Newest,
+}
+
+/// The folder of a cluster.
+#[derive(Debug)]
+struct Home {
+    folder: TempDir,
+    release: Release,
+}
+
+impl Home {
+    fn new(release: Release) -> Self {
+        let folder = tempfile::tempdir().expect("a folder");
+        if release == Release::Debian {
+            let (user, group) = owner_of(folder.path());
+            chown(folder.path(), Some(user), Some(group))
+                .expect("the folder is given to who runs it");
+        }
+        Self { folder, release }
+    }
+
+    fn path(&self) -> &Path {
+        self.folder.path()
+    }
+
+    /// One of PostgreSQL's programs, as the user who owns the folder.
+    fn program(&self, name: &str) -> Command {
+        let path = match self.release {
+            Release::Debian => Path::new(PROGRAMS).join(name),
+            Release::Newest => crate::target().join("foreign/postgresql/bin").join(name),
+        };
+        assert!(
+            path.exists(),
+            "no {}: run `cargo xtask prepare`",
+            path.display()
+        );
+        let (owner, mut command) = (
+            self.path().metadata().expect("it is there"),
+            Command::new(&path),
+        );
+        if owner.uid() == 0 {
+            // Another user could not read root's target folder, so root only looks like one.
+            command = Command::new("unshare");
+            command
+                .args(["--map-user=1000", "--map-group=1000"])
+                .arg(path);
+        }
+        command
+            .uid(owner.uid())
+            .gid(owner.gid())
+            .current_dir(self.path());
+        command
+    }
+}
+
 /// Stopped by its process id when dropped.
 #[derive(Debug)]
 pub struct Postgres {
     postmaster: Child,
-    home: TempDir,
+    home: Home,
     settings: Vec<(String, String)>,
     /// `postgres://…` of database `postgres` as its superuser `postgres`.
     pub url: String,
@@ -50,12 +111,16 @@ impl Postgres {
     /// When it does not start.
     #[must_use]
     pub fn start(settings: &[(&str, &str)]) -> Self {
-        let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
-        let settings: Vec<(String, String)> = settings.iter().map(owned).collect();
-        let home = tempfile::tempdir().expect("a folder");
-        let owner = owner_of(home.path());
-        chown(home.path(), Some(owner.0), Some(owner.1))
-            .expect("the folder is given to who runs it");
+        Self::start_of(Release::Debian, settings)
+    }
+
+    /// The same for any release.
+    ///
+    /// # Panics
+    /// When it does not start.
+    #[must_use]
+    pub fn start_of(release: Release, settings: &[(&str, &str)]) -> Self {
+        let home = Home::new(release);
         let initdb = [
             "--pgdata=data",
             "--username=postgres",
@@ -64,14 +129,46 @@ impl Postgres {
             "--locale=C",
             "--no-sync",
         ];
-        run(program("initdb", home.path())
-            .uid(owner.0)
-            .gid(owner.1)
-            .args(initdb));
+        run(home.program("initdb").args(initdb));
+        Self::serve(home, Vec::new(), settings)
+    }
+
+    /// Starts a standby of this server, with its settings and these.
+    ///
+    /// # Panics
+    /// When it does not start.
+    #[must_use]
+    pub fn standby(&self, settings: &[(&str, &str)]) -> Self {
+        let home = Home::new(self.home.release);
+        let copy = [
+            "--pgdata=data",
+            "--write-recovery-conf",
+            "--checkpoint=fast",
+            "--no-sync",
+        ];
+        let slot = ["--create-slot", "--slot=standby", "--dbname", &self.url];
+        run(home.program("pg_basebackup").args(copy).args(slot));
+        Self::serve(home, self.settings.clone(), settings)
+    }
+
+    /// A fail-over: the primary crashes, and this standby takes its address and is promoted.
+    pub fn replace(&mut self, mut primary: Self) {
+        primary.crash();
+        self.crash();
+        (self.port, self.url) = (primary.port, primary.url.clone());
+        self.start_again();
+        self.psql("SELECT pg_promote()");
+    }
+
+    fn serve(home: Home, mut settings: Vec<(String, String)>, more: &[(&str, &str)]) -> Self {
+        settings.extend(
+            more.iter()
+                .map(|(name, value)| ((*name).to_owned(), (*value).to_owned())),
+        );
         for _ in 0..PORTS_TRIED {
             let port = free_port();
-            let mut postmaster = postmaster(home.path(), port, &settings);
-            if answers(&mut postmaster, home.path(), port) {
+            let mut postmaster = postmaster(&home, port, &settings);
+            if answers(&mut postmaster, &home, port) {
                 return Self {
                     postmaster,
                     home,
@@ -86,6 +183,10 @@ impl Postgres {
 
     /// An immediate shutdown: what was committed is in the log and nowhere else.
     pub fn crash(&mut self) {
+        // Its process id may be another's by now.
+        if matches!(self.postmaster.try_wait(), Ok(Some(_))) {
+            return;
+        }
         drop(
             Command::new("kill")
                 .args(["-QUIT", &self.postmaster.id().to_string()])
@@ -99,9 +200,9 @@ impl Postgres {
     /// # Panics
     /// When it does not start.
     pub fn start_again(&mut self) {
-        self.postmaster = postmaster(self.home.path(), self.port, &self.settings);
+        self.postmaster = postmaster(&self.home, self.port, &self.settings);
         assert!(
-            answers(&mut self.postmaster, self.home.path(), self.port),
+            answers(&mut self.postmaster, &self.home, self.port),
             "PostgreSQL does not start: {}",
             self.log()
         );
@@ -112,7 +213,7 @@ impl Postgres {
     /// # Panics
     /// When a statement fails.
     pub fn psql(&self, sql: &str) -> String {
-        let mut psql = program("psql", self.home.path());
+        let mut psql = self.home.program("psql");
         psql.args([
             "--no-psqlrc",
             "--quiet",
@@ -178,19 +279,6 @@ fn owner_of(folder: &Path) -> (u32, u32) {
     }
 }
 
-/// One of PostgreSQL's programs, in a folder that its user may read.
-fn program(name: &str, folder: &Path) -> Command {
-    let path = Path::new(PROGRAMS).join(name);
-    assert!(
-        path.exists(),
-        "no {}: run `cargo xtask prepare`",
-        path.display()
-    );
-    let mut command = Command::new(path);
-    command.current_dir(folder);
-    command
-}
-
 fn run(command: &mut Command) {
     let output = command
         .output()
@@ -207,10 +295,11 @@ fn url(port: u16) -> String {
 }
 
 /// Whether it takes connections; it does not when it ends first.
-fn answers(postmaster: &mut Child, home: &Path, port: u16) -> bool {
+fn answers(postmaster: &mut Child, home: &Home, port: u16) -> bool {
     let (url, end) = (url(port), Instant::now() + START_DEADLINE);
     while postmaster.try_wait().expect("a process state").is_none() {
-        if program("pg_isready", home)
+        if home
+            .program("pg_isready")
             .args(["--quiet", "--dbname", &url])
             .status()
             .expect("pg_isready runs")
@@ -221,27 +310,24 @@ fn answers(postmaster: &mut Child, home: &Path, port: u16) -> bool {
         assert!(
             Instant::now() < end,
             "PostgreSQL does not answer: {}",
-            log(home)
+            log(home.path())
         );
         std::thread::sleep(Duration::from_millis(20));
     }
     false
 }
 
-fn postmaster(home: &Path, port: u16, settings: &[(String, String)]) -> Child {
-    let (owner, plugins) = (owner_of(home), knows(home, PLUGINS.0).then_some(PLUGINS));
-    let mut command = program("postgres", home);
-    command
-        .uid(owner.0)
-        .gid(owner.1)
-        .args(["-D", "data", "-p", &port.to_string()]);
+fn postmaster(home: &Home, port: u16, settings: &[(String, String)]) -> Child {
+    let plugins = knows(home, PLUGINS.0).then_some(PLUGINS);
+    let mut command = home.program("postgres");
+    command.args(["-D", "data", "-p", &port.to_string()]);
     let settings = settings
         .iter()
         .map(|(name, value)| (name.as_str(), value.as_str()));
     for (name, value) in ALWAYS.into_iter().chain(plugins).chain(settings) {
         command.args(["-c", &format!("{name}={value}")]);
     }
-    let log = File::create(home.join("log")).expect("a log");
+    let log = File::create(home.path().join("log")).expect("a log");
     command
         .stdin(Stdio::null())
         .stdout(Stdio::null())
@@ -251,8 +337,9 @@ fn postmaster(home: &Path, port: u16, settings: &[(String, String)]) -> Child {
 }
 
 /// Whether this version has a setting.
-fn knows(home: &Path, setting: &str) -> bool {
-    let output = program("postgres", home)
+fn knows(home: &Home, setting: &str) -> bool {
+    let output = home
+        .program("postgres")
         .arg("--describe-config")
         .output()
         .expect("PostgreSQL says its settings");

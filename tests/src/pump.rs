@@ -1,11 +1,12 @@
 //! A `watershed cdc postgres` process.
 
-use std::io::Read as _;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, Command, ExitStatus};
+
+use tempfile::NamedTempFile;
 
 /// Killed by its process id when dropped.
 #[derive(Debug)]
-pub struct Pump(Child);
+pub struct Pump(Child, NamedTempFile);
 
 impl Pump {
     /// Starts a pump from `url` to the node at `http`.
@@ -20,12 +21,22 @@ impl Pump {
             .env("WATERSHED_POSTGRES_URL", url)
             .args(["cdc", "postgres", "--slot", slot, "--to", http])
             .args(flags);
-        command.stderr(Stdio::piped()).stdout(Stdio::null());
+        let output = NamedTempFile::new().expect("a file");
+        let writer = || output.as_file().try_clone().expect("a file");
+        let running = command.stdout(writer()).stderr(writer()).spawn();
         Self(
-            command
-                .spawn()
-                .expect("the binary runs: run `cargo xtask test`"),
+            running.expect("the binary runs: run `cargo xtask test`"),
+            output,
         )
+    }
+
+    /// Its output so far.
+    ///
+    /// # Panics
+    /// When that is no text.
+    #[must_use]
+    pub fn log(&self) -> String {
+        std::fs::read_to_string(self.1.path()).expect("UTF-8")
     }
 
     /// `kill -9`.
@@ -57,19 +68,16 @@ impl Pump {
     /// When it cannot be waited for.
     #[must_use]
     pub fn ended(mut self) -> (ExitStatus, String) {
-        let mut message = String::new();
-        self.0
-            .stderr
-            .take()
-            .expect("piped")
-            .read_to_string(&mut message)
-            .expect("UTF-8");
-        (self.0.wait().expect("it ends"), message)
+        (self.0.wait().expect("it ends"), self.log())
     }
 }
 
 impl Drop for Pump {
+    #[expect(clippy::print_stderr, reason = "a failed test shows the log")]
     fn drop(&mut self) {
+        if std::thread::panicking() {
+            eprintln!("{}", self.log());
+        }
         drop(self.0.kill());
         drop(self.0.wait());
     }

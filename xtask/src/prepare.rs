@@ -12,7 +12,7 @@ use std::process::Command;
 
 use anyhow::Context as _;
 
-use unpacked::{ALERTMANAGER, JAEGER, NGINX, NODE_22, PROMETHEUS, SEAWEEDFS, VALKEY};
+use unpacked::{ALERTMANAGER, JAEGER, NGINX, NODE_22, POSTGRESQL, PROMETHEUS, SEAWEEDFS, VALKEY};
 
 const NEXTEST: &str = "cargo-nextest@0.9.143";
 const UV: &str = "uv==0.13.15";
@@ -39,7 +39,9 @@ pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
     let folder = target(root).join("foreign");
     // `test` finds and reports the programs that remain missing.
     let long = [NGINX, JAEGER, VALKEY].into_iter().filter(|_| all);
-    let servers = [PROMETHEUS, ALERTMANAGER, NODE_22].into_iter().chain(long);
+    let servers = [PROMETHEUS, ALERTMANAGER, NODE_22, POSTGRESQL]
+        .into_iter()
+        .chain(long);
     let results = servers.map(|server| server.install(root));
     let kubernetes = all.then(|| kubernetes::install(root));
     for error in results.chain(kubernetes).filter_map(Result::err) {

@@ -1,7 +1,15 @@
 //! `watershed cdc postgres` between a real PostgreSQL with wal2json and the real node.
 
+mod credentials;
+mod losses;
+mod plan;
+mod plugins;
+mod rebuilt;
+mod values;
+
 use watershed_client::Client;
-use watershed_tests::postgres::Postgres;
+use watershed_test_support::assert_contains;
+use watershed_tests::postgres::{Postgres, Release};
 use watershed_tests::pump::Pump;
 use watershed_tests::server::Server;
 use watershed_tests::{number, texts, until};
@@ -22,6 +30,72 @@ async fn arrived(client: &Client, condition: &str, wanted: i64) {
         number(client, &sql).await >= wanted
     })
     .await;
+}
+
+/// A database and a node.
+struct Pair {
+    postgres: Postgres,
+    server: Server,
+    client: Client,
+    dir: tempfile::TempDir,
+}
+
+impl Pair {
+    async fn new(release: Release, schema: &str) -> Self {
+        let (postgres, dir) = (
+            Postgres::start_of(release, &LOGICAL),
+            tempfile::tempdir().expect("a folder"),
+        );
+        postgres.psql(schema);
+        let server = Server::start(dir.path(), &["--set", "shards=4"]);
+        let client = server.client().await;
+        Self {
+            postgres,
+            server,
+            client,
+            dir,
+        }
+    }
+
+    fn spawn(&self, flags: &[&str]) -> Pump {
+        Pump::start(
+            &self.postgres.url,
+            SLOT,
+            &self.server.http,
+            &[&CREATE, flags].concat(),
+        )
+    }
+
+    async fn pump(&self, flags: &[&str]) -> Pump {
+        let pump = self.spawn(flags);
+        logged(&pump, "streaming").await;
+        pump
+    }
+
+    /// Waits until all that is committed has been stored and confirmed.
+    async fn settle(&self) {
+        let end = self
+            .postgres
+            .psql("SELECT pg_logical_emit_message(true, 'end', '')");
+        let behind = format!(
+            "SELECT bool_or(confirmed_flush_lsn < '{end}') FROM pg_replication_slots WHERE plugin IS NOT NULL"
+        );
+        until("the slots are confirmed", async || {
+            self.postgres.psql(&behind) == "f"
+        })
+        .await;
+    }
+
+    /// The table and the reason of each gap.
+    async fn gaps(&self) -> Vec<String> {
+        let sql = "SELECT coalesce(db_table, '*') || ': ' || context.reason FROM events
+            WHERE search('event_name:cdc.GAP') ORDER BY timestamp";
+        texts(&self.client, sql).await
+    }
+}
+
+async fn logged(pump: &Pump, text: &str) {
+    until(text, async || pump.log().contains(text)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

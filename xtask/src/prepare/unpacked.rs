@@ -59,6 +59,12 @@ pub(crate) const NODE_22: Unpacked = Unpacked {
     source: Source::CondaForge("nodejs=22", true),
     program: "bin/node",
 };
+/// Change capture is also tested against the newest release.
+pub(crate) const POSTGRESQL: Unpacked = Unpacked {
+    name: "postgresql",
+    source: Source::CondaForge("postgresql=18", true),
+    program: "bin/postgres",
+};
 pub(crate) const SEAWEEDFS: Unpacked = Unpacked {
     name: "seaweedfs",
     source: Source::CondaForge("seaweedfs=4.18", false),

@@ -132,6 +132,7 @@ pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
             "test(=console::workers) | test(=scripts::workers_outage) | test(=console::long::desk_sentry)
             | test(=console::long::bundlers)",
         ),
+        (unpacked::POSTGRESQL, "test(#ingest::pump::*)"),
         (unpacked::PROMETHEUS, NEED_PROMETHEUS),
         (unpacked::ALERTMANAGER, NEED_ALERTMANAGER),
     ];
