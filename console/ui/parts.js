@@ -17,7 +17,7 @@ export const linkButton = (label, href) => h("a", { class: "button small", href 
 /** @param {string} title @param {...(Child | Child[])} controls */
 export const toolbar = (title, ...controls) => h("header", "row", h("h1", {}, title), ...controls);
 
-/** @param {string} title @param {...(Child | Child[])} controls */
+/** @param {Child} title @param {...(Child | Child[])} controls */
 export const heading = (title, ...controls) => h("header", "row", h("h2", "", title), h("span", "grow"), ...controls);
 
 /** @param {...(Child | Child[])} content */

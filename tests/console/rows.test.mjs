@@ -92,7 +92,7 @@ test("a row belongs to its database, keeps an unchanged large value, and shows a
     record("staging", "D", { id: 1 }),
   ]);
   await visit(page, server, "rows");
-  assert.match(await page.locator("tbody").innerText(), /users shop.public\s+2\s[^]*users staging.public\s+2\s/);
+  assert.match(await page.locator("tbody").innerText(), /users shop.public\s+2\s.*users staging.public\s+2\s/s);
   const states = async () => {
     await visit(page, server, "rows", { table: "users", id: "1" });
     return (await page.locator("main .card").allInnerTexts()).map((text) => text.replace(/\s+/g, " "));
@@ -102,7 +102,10 @@ test("a row belongs to its database, keeps an unchanged large value, and shows a
   assert.equal(living, "Latest values shop.public.users id 1 name Eve bio (from an earlier change) long");
   assert.match(changes, /name Ada → Eve/);
 
-  await server.json("/v1/cdc", record("shop", "G", {}, { table: undefined, schema: undefined, reason: "the slot is new" }));
+  await server.json(
+    "/v1/cdc",
+    record("shop", "G", {}, { table: undefined, schema: undefined, reason: "the slot is new" }),
+  );
   const [other, , doubted, withGap] = await states();
   assert.equal(other, deleted);
   assert.match(doubted, /^Latest values before a gap .* name Eve/);
@@ -113,7 +116,7 @@ test("a row belongs to its database, keeps an unchanged large value, and shows a
     [{ table: "users", database: "staging" }, false],
   ]) {
     await visit(page, server, "rows", parameters);
-    assert.equal(/1 gap[^]*all tables of shop\s+the slot is new/.test(await page.locator("main").innerText()), has);
+    assert.equal(/1 gap.*all tables of shop\s+the slot is new/s.test(await page.locator("main").innerText()), has);
   }
 });
 

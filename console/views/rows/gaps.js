@@ -29,7 +29,7 @@ export function loadGaps(where, signal) {
 export const withGaps = (events, gaps) =>
   [...gaps, ...events].sort((a, b) => parseTime(b.timestamp) - parseTime(a.timestamp));
 
-/** @param {Row[]} gaps */
+/** @param {Row[]} gaps @returns {HTMLElement | false} */
 export function gapsCard(gaps) {
   if (gaps.length === 0) return false;
   const more = gaps.length === GAPS_MAX ? " or more" : "";

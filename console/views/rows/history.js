@@ -25,6 +25,7 @@ export async function history(signal) {
     loadGaps("true", signal),
   ]);
   // Emptying a table changes this row only if it exists then.
+  /** @type {Row[]} */
   const events = found
     .filter((event, at) => {
       const previous = found.slice(at + 1).find((other) => tableKey(other) === tableKey(event));

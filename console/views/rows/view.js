@@ -49,7 +49,7 @@ export default function rows(page, signal) {
 
 const selection = () => `${rangeSql(currentRange())} AND ${searchSql(param("q"))}`;
 
-/** The tables, or the rows of one. Gaps are shown whatever the search is. @param {AbortSignal} signal */
+/** The tables, or the rows of one. Gaps are shown whatever the search is. @param {AbortSignal} signal @returns {Promise<(HTMLElement | false)[]>} */
 async function list(signal) {
   const gaps = loadGaps(rangeSql(currentRange()), signal);
   const [found, content] = await Promise.all([gaps, param("table") ? recentRows(gaps, signal) : tables(signal)]);
