@@ -9,6 +9,9 @@ use rusqlite::{Connection, ErrorCode, OpenFlags};
 
 use crate::db::{all, first, refuse_foreign, repeated};
 
+/// With `readonly_shm` and a log of this size, SQLite retries for ten seconds and fails.
+const WAL_HEADER_BYTES: u64 = 32;
+
 /// Returns the current metadata location of each table in a namespace, by table name. A missing or
 /// empty file has no tables.
 ///
@@ -44,9 +47,8 @@ pub fn inspect(path: &Path, catalog: &str, namespace: &str) -> Result<BTreeMap<S
 /// in WAL mode: <https://sqlite.org/wal.html#read_only_databases>.
 fn open_untouched(path: &Path) -> rusqlite::Result<Connection> {
     let name = path.to_string_lossy();
-    let has =
-        |suffix| std::fs::metadata(format!("{name}{suffix}")).is_ok_and(|file| file.len() > 0);
-    let (parameter, locking) = match (has("-wal"), has("-shm")) {
+    let bytes = |suffix| std::fs::metadata(format!("{name}{suffix}")).map_or(0, |file| file.len());
+    let (parameter, locking) = match (bytes("-wal") > WAL_HEADER_BYTES, bytes("-shm") > 0) {
         (false, _) => ("immutable=1", "NORMAL"),
         (true, true) => ("readonly_shm=1", "NORMAL"),
         (true, false) => ("vfs=unix-none", "EXCLUSIVE"),

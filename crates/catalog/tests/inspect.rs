@@ -22,3 +22,18 @@ fn catalog_is_read_while_another_process_commits() {
     assert!(writer.wait().unwrap().success());
     assert!(failure.is_none(), "{failure:?}");
 }
+
+#[test]
+fn catalog_is_read_after_a_kill_before_the_first_frame_of_its_log() {
+    let dir = tempfile::tempdir().unwrap();
+    let db = rusqlite::Connection::open(dir.path().join("open.db")).unwrap();
+    let commit = "PRAGMA journal_mode = WAL; CREATE TABLE iceberg_namespace_properties (a)";
+    db.execute_batch(commit).unwrap();
+    for (suffix, bytes) in [("", usize::MAX), ("-shm", usize::MAX), ("-wal", 32)] {
+        let mut content = std::fs::read(dir.path().join(format!("open.db{suffix}"))).unwrap();
+        content.truncate(bytes);
+        std::fs::write(dir.path().join(format!("killed.db{suffix}")), content).unwrap();
+    }
+    let tables = watershed_catalog::inspect(&dir.path().join("killed.db"), "a", "b");
+    assert!(tables.unwrap().is_empty());
+}

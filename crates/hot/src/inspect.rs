@@ -9,7 +9,7 @@ use rusqlite::{Connection, OpenFlags, OptionalExtension as _};
 use watershed_schema::proto::Archived;
 use watershed_schema::{EntryKind, Lsn, Seq};
 
-use crate::{HotError, check, meta, reader, store};
+use crate::{HotError, check, meta, reader, store, wal};
 
 /// The state of a shard file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,9 +93,10 @@ fn open(path: &Path) -> Result<Option<Connection>, HotError> {
 /// in WAL mode: <https://sqlite.org/wal.html#read_only_databases>.
 fn open_untouched(path: &Path) -> rusqlite::Result<Connection> {
     let name = path.to_string_lossy();
-    let has =
-        |suffix| std::fs::metadata(format!("{name}{suffix}")).is_ok_and(|file| file.len() > 0);
-    let (parameter, locking) = match (has("-wal"), has("-shm")) {
+    let bytes = |suffix| std::fs::metadata(format!("{name}{suffix}")).map_or(0, |file| file.len());
+    // With `readonly_shm` and a log that is only a header, SQLite retries for ten seconds and fails.
+    let has_frames = bytes("-wal") > wal::HEADER_BYTES as u64;
+    let (parameter, locking) = match (has_frames, bytes("-shm") > 0) {
         (false, _) => ("immutable=1", "NORMAL"),
         (true, true) => ("readonly_shm=1", "NORMAL"),
         (true, false) => ("vfs=unix-none", "EXCLUSIVE"),

@@ -309,6 +309,25 @@ fn kills_are_no_damage() {
 }
 
 #[test]
+fn kill_before_the_first_commit_of_a_write_ahead_log_is_no_damage() {
+    let folder = tempfile::tempdir().unwrap();
+    let store = open(folder.path());
+    write(&store, vec![entry(1)]).unwrap();
+    checkpoint(folder.path());
+    let mut files = image(folder.path());
+    write(&store, vec![entry(2)]).unwrap();
+    let read = |name| fs::read(folder.path().join(name)).unwrap();
+    files.insert("shard.db-shm".to_owned(), read("shard.db-shm"));
+    let wal = read("shard.db-wal");
+    for bytes in [0, 32, 33, 32 + FRAME_BYTES] {
+        files.insert("shard.db-wal".to_owned(), wal[..bytes].to_vec());
+        let folder = unpack(&files);
+        let first = watershed_hot::verify(&folder.path().join("shard.db"));
+        assert_eq!(first, Ok(Some(Lsn(1))), "{bytes} bytes");
+    }
+}
+
+#[test]
 fn replacement_keeps_the_last_damaged_files_and_survives_a_crash() {
     let files = killed();
     let folder = unpack(&files);
