@@ -133,7 +133,7 @@ def send_examples():
         elif name.startswith("delete") and name != "deletePolicy":
             query["version"] = versions[name.removeprefix("delete")]
         response = succeed(name, events=2, path={key: path[key] for key in lacking}, query=query)
-        if name.startswith("put"):
+        if name.startswith("put") and name.replace("put", "delete", 1) in described:
             versions[name.removeprefix("put")] = response.json()["version"]
 
 
