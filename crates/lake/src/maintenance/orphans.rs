@@ -267,13 +267,19 @@ impl<'a> Names<'a> {
         {
             self.add(path, Seen::NotYet)?;
         }
+        // Earlier snapshots may name a lost file that a compaction had replaced, or a repair has given up.
+        let current = referenced::manifests(table, metadata.current_snapshot()).await?;
+        let mut earlier = manifests;
+        earlier.retain(|path, _| !current.contains_key(path));
         let mut failed = Ok(());
-        referenced::files(table, manifests.values(), |path| {
-            if failed.is_ok() {
-                failed = self.add(path, Seen::NotYet);
-            }
-        })
-        .await?;
+        for (manifests, seen) in [(current, Seen::NotYet), (earlier, Seen::Whatever)] {
+            referenced::files(table, manifests.values(), |path| {
+                if failed.is_ok() {
+                    failed = self.add(path, seen);
+                }
+            })
+            .await?;
+        }
         failed
     }
 
