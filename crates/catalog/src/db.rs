@@ -183,5 +183,12 @@ pub(crate) fn all<T>(
 }
 
 pub(crate) fn broken(error: &rusqlite::Error) -> Error {
-    Error::new(ErrorKind::Unexpected, format!("catalog file: {error}"))
+    let advice = match error.sqlite_error_code() {
+        Some(ErrorCode::DatabaseCorrupt) => {
+            ": move it away, and start once with the setting adopt_lake=true"
+        }
+        _ => "",
+    };
+    let message = format!("catalog file: {error}{advice}");
+    Error::new(ErrorKind::Unexpected, message)
 }
