@@ -48,17 +48,22 @@ impl Pump {
         self.0.wait().expect("it ends");
     }
 
-    /// SIGTERM, then [`Self::ended`].
+    /// Sends a signal, such as `STOP`.
     ///
     /// # Panics
     /// When there is no process.
-    #[must_use]
-    pub fn terminate(self) -> (ExitStatus, String) {
+    pub fn signal(&self, name: &str) {
         let sent = Command::new("kill")
-            .args(["-TERM", &self.0.id().to_string()])
+            .args([format!("-{name}"), self.0.id().to_string()])
             .status()
             .expect("kill runs");
         assert!(sent.success());
+    }
+
+    /// SIGTERM, then [`Self::ended`].
+    #[must_use]
+    pub fn terminate(self) -> (ExitStatus, String) {
+        self.signal("TERM");
         self.ended()
     }
 

@@ -19,6 +19,7 @@ WITH keys AS (
 SELECT json_build_object(
   'oid', c.oid::int8, 'schema', n.nspname, 'name', c.relname, 'sql', format('%I.%I', n.nspname, c.relname),
   'parent', (SELECT inhparent::int8 FROM pg_inherits WHERE inhrelid = c.oid AND c.relispartition),
+  'attached_by', (SELECT xmin::text::int8 FROM pg_inherits WHERE inhrelid = c.oid AND c.relispartition AND age(xmin) >= 0),
   'is_partitioned', c.relkind = 'p', 'is_logged', c.relpersistence = 'p', 'is_full', c.relreplident = 'f',
   'primary_key', coalesce(p.names, '[]'), 'index_key', coalesce(i.names, '[]'),
   'has_key_identity', c.relreplident = 'd' AND coalesce(p.is_usable, false) OR coalesce(i.is_usable, false),
@@ -43,6 +44,8 @@ pub(crate) struct Table {
     /// Its name in a statement.
     pub(crate) sql: String,
     pub(crate) parent: Option<u32>,
+    /// The transaction that made it a partition, unless the ids have wrapped around since.
+    attached_by: Option<u32>,
     pub(crate) is_partitioned: bool,
     pub(crate) is_logged: bool,
     /// Whether the log has the whole old row.
@@ -106,6 +109,11 @@ impl Table {
     }
 }
 
+/// The order of transaction ids, which wrap around.
+fn precedes(xid: u32, other: u32) -> bool {
+    xid.wrapping_sub(other).cast_signed() < 0
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Catalog {
     pub(crate) tables: BTreeMap<u32, Table>,
@@ -124,7 +132,14 @@ impl Catalog {
 
     /// Whether it was read after the end of this transaction.
     pub(crate) fn has_seen(&self, xid: u32) -> bool {
-        xid.wrapping_sub(self.xmin).cast_signed() < 0
+        precedes(xid, self.xmin)
+    }
+
+    /// Whether the transaction `xid` or a later one has made `leaf` a partition of `target`.
+    pub(crate) fn is_attached_since(&self, leaf: &Table, target: &Table, xid: u32) -> bool {
+        let below = self.lineage(leaf).into_iter();
+        (below.take_while(|it| it.oid != target.oid))
+            .any(|it| it.attached_by.is_some_and(|by| !precedes(by, xid)))
     }
 
     /// A table, and then its parents.

@@ -123,9 +123,9 @@ pub(crate) struct Route {
     pub(crate) target: String,
     /// The member `partition`, if the table is one of its target.
     pub(crate) partition: String,
-    /// The number of tables that hold the target's rows.
-    pub(crate) leaves: usize,
-    pub(crate) is_partitioned: bool,
+    /// The ids of the table and of its target.
+    pub(crate) oid: u32,
+    pub(crate) target_oid: u32,
     pub(crate) excluded: Vec<String>,
     pub(crate) key: Vec<String>,
     /// Whether `key` is that of an index, and replaces the primary key that the plugin names.

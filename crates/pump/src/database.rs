@@ -1,6 +1,6 @@
 //! The ordinary connection beside the stream. It follows the catalog, and keeps the publications right.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -263,7 +263,7 @@ impl Database<'_> {
         format!("SELECT pg_logical_emit_message(true, {prefix}, {gap}::text) WHERE {condition}")
     }
 
-    /// The rows of a partition that was attached or detached have moved without a change in the log.
+    /// The rows of a partition that was attached, detached or dropped have moved without a change in the log.
     async fn record_attachments(&mut self) -> Result<(), PumpError> {
         let (mut targets, mut statements) = (BTreeMap::new(), Vec::new());
         for table in self.catalog.tables.values().filter(|it| !it.is_partitioned) {
@@ -289,6 +289,11 @@ impl Database<'_> {
                     &reason,
                 ));
             }
+        }
+        let dropped = (self.memory.targets.iter()).filter(|(oid, _)| !targets.contains_key(oid));
+        for parent in BTreeSet::from_iter(dropped.filter_map(|(_, target)| *target)) {
+            let gap = |parent| self.gap_if("true", parent, "one of its partitions was dropped");
+            statements.extend(self.catalog.tables.get(&parent).map(gap));
         }
         if !statements.is_empty() {
             self.sql.query(&statements.join(";")).await?;

@@ -28,7 +28,6 @@ impl Routes {
         if self.0.values().map(HashMap::len).sum::<usize>() > catalog.tables.len() + DROPPED_MAX {
             self.0.clear();
         }
-        let selected = catalog.selected(selection);
         for table in catalog.tables.values() {
             let route = catalog.target(table, selection).map(|to| Route {
                 target: target(&to.schema, &to.name),
@@ -36,8 +35,8 @@ impl Routes {
                     true => String::new(),
                     false => format!(r#","partition":{}"#, quoted(&table.name)),
                 },
-                leaves: selected[&to.oid].1.len(),
-                is_partitioned: table.is_partitioned,
+                oid: table.oid,
+                target_oid: to.oid,
                 excluded: all_quoted(&selection.excluded_columns(&catalog.names(table))),
                 key: all_quoted(table.key()),
                 is_key_of_index: !table.index_key.is_empty(),

@@ -1,6 +1,6 @@
 //! The stream of one connection: read, batch, deliver, confirm.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::batch::Batcher;
+use crate::catalog::Table;
 use crate::change::{Change, Record, Route};
 use crate::database::{Database, LoggedGap, Plugin};
 use crate::delivery::Delivery;
@@ -29,6 +30,8 @@ pub(crate) struct Stream<'a, 'd> {
     batcher: Batcher,
     /// The tables that one statement has emptied, and its position.
     emptied: (Lsn, Vec<Arc<Route>>),
+    /// The partitions that have had a change.
+    written: BTreeSet<u32>,
     /// The gaps of the open transaction, each of which is sent once.
     gaps: Vec<String>,
     /// The time at which the first change of the open batch has waited long enough.
@@ -67,6 +70,7 @@ impl<'a, 'd> Stream<'a, 'd> {
             settings,
             batcher,
             emptied: Default::default(),
+            written: BTreeSet::new(),
             gaps: Vec::new(),
             due: None,
             next_status: Instant::now(),
@@ -220,7 +224,7 @@ impl<'a, 'd> Stream<'a, 'd> {
                 .routes
                 .get(&change.schema, &change.table)
             {
-                Some(Some(route)) => self.batcher.change(at, change, route),
+                Some(Some(route)) => self.change(at, change, &Arc::clone(route)),
                 Some(None) => {}
                 None => Box::pin(self.change_of_unknown(at, change)).await?,
             },
@@ -255,6 +259,13 @@ impl<'a, 'd> Stream<'a, 'd> {
         self.deliver_if_full().await
     }
 
+    fn change<'c>(&mut self, at: Lsn, change: Change<'c>, route: &'c Route) {
+        if route.oid != route.target_oid {
+            self.written.insert(route.oid);
+        }
+        self.batcher.change(at, change, route);
+    }
+
     /// The route of any table, if it is selected.
     async fn route(&mut self, schema: &str, table: &str) -> Result<Option<Arc<Route>>, PumpError> {
         if self.database.memory.routes.get(schema, table).is_none() {
@@ -282,7 +293,7 @@ impl<'a, 'd> Stream<'a, 'd> {
             self.gap_of(schema, table, &reason).await?;
         }
         match route {
-            Some(route) if rivals.is_empty() => self.batcher.change(at, change, &route),
+            Some(route) if rivals.is_empty() => self.change(at, change, &route),
             Some(route) => {
                 self.gap(
                     &route.target,
@@ -326,7 +337,23 @@ impl<'a, 'd> Stream<'a, 'd> {
         self.deliver_if_full().await
     }
 
-    /// A partitioned table is emptied only if all its partitions are. Nothing names the rows of some of them.
+    /// Whether no row of their target is left after the truncation of these tables. `pgoutput` names
+    /// only partitions, and the catalog also has those that were added later.
+    fn is_whole(&self, routes: &[&Route]) -> bool {
+        let (catalog, xid) = (&self.database.catalog, self.batcher.xid());
+        let emptied = BTreeSet::from_iter(routes.iter().map(|route| route.oid));
+        let is_empty = |leaf: &Table, target| {
+            emptied.contains(&leaf.oid)
+                || !self.written.contains(&leaf.oid) && catalog.is_attached_since(leaf, target, xid)
+        };
+        let target = routes[0].target_oid;
+        emptied.contains(&target)
+            || catalog.tables.get(&target).is_some_and(|target| {
+                (catalog.leaves(target)).all(|leaf| !leaf.is_logged || is_empty(leaf, target))
+            })
+    }
+
+    /// Nothing names the rows of some partitions, so their truncation is a gap.
     async fn add_truncations(&mut self) -> Result<(), PumpError> {
         let (at, emptied) = std::mem::take(&mut self.emptied);
         let mut by_target = BTreeMap::<_, Vec<&Route>>::new();
@@ -334,8 +361,7 @@ impl<'a, 'd> Stream<'a, 'd> {
             by_target.entry(&route.target).or_default().push(route);
         }
         for (target, routes) in by_target {
-            let leaves = routes.iter().filter(|route| !route.is_partitioned).count();
-            if leaves >= routes[0].leaves || routes.iter().any(|route| route.partition.is_empty()) {
+            if self.is_whole(&routes) {
                 let route = Route {
                     target: target.clone(),
                     ..Route::default()

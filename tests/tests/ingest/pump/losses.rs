@@ -134,12 +134,15 @@ async fn changes_that_wal2json_cannot_name_are_gaps_of_their_tables() {
     let _pump = pair.pump(&flags).await;
     pair.postgres.psql("CREATE TABLE later PARTITION OF orders FOR VALUES IN (2); INSERT INTO orders VALUES (2); ALTER TABLE orders ATTACH PARTITION attached FOR VALUES IN (3)");
     arrived(&pair.client, "true", 6).await;
+    pair.postgres.psql("DROP TABLE later");
+    arrived(&pair.client, "true", 7).await;
     assert_eq!(
         pair.gaps().await,
         [
             "heap: an update or a deletion was not sent, because the table has no replica identity",
             "orders: gone no longer exists, and may have been this table or a partition of it",
             "orders: public.attached was attached or detached with its rows",
+            "orders: one of its partitions was dropped",
         ]
     );
     let names = "SELECT event_name FROM events WHERE db_operation <> 'GAP' ORDER BY 1";

@@ -80,6 +80,37 @@ async fn wal2json_and_pgoutput_give_the_same_events() {
     );
 }
 
+/// The command reads each truncation when the partitions are no longer those of its time.
+#[tokio::test(flavor = "multi_thread")]
+async fn truncation_is_whole_exactly_if_it_left_no_row() {
+    let cases = [
+        ("added", "TRUNCATE @; +", "TRUNCATE"),
+        ("added_at_once", "BEGIN; TRUNCATE @; + COMMIT", "TRUNCATE"),
+        ("dropped", "+ TRUNCATE @_1; DROP TABLE @_1", "GAP"),
+        ("kept", "+ TRUNCATE @_1", "GAP"),
+        ("kept_at_once", "BEGIN; + TRUNCATE @_1; COMMIT", "GAP"),
+    ];
+    let create = "CREATE TABLE @ (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE @_1 PARTITION OF @ FOR VALUES IN (1);";
+    let add = "CREATE TABLE @_2 PARTITION OF @ FOR VALUES IN (2); INSERT INTO @ VALUES (2);";
+    for release in [Release::Debian, Release::Newest] {
+        let schema = cases.map(|(table, ..)| create.replace('@', table));
+        let pair = Pair::new(release, &schema.concat()).await;
+        let pump = pair.pump(&[]).await;
+        pump.signal("STOP");
+        for (table, statements, _) in cases {
+            pair.postgres
+                .psql(&statements.replace('+', add).replace('@', table));
+        }
+        pump.signal("CONT");
+        pair.settle().await;
+        let events = "SELECT DISTINCT db_table || ' ' || db_operation FROM events WHERE db_operation <> 'INSERT' ORDER BY 1";
+        assert_eq!(
+            texts(&pair.client, events).await,
+            cases.map(|(table, _, operation)| format!("{table} {operation}"))
+        );
+    }
+}
+
 /// Tables whose updates PostgreSQL would refuse if they were published, and those like them that it would not.
 fn tables(prefix: &str) -> (String, [String; 7]) {
     let schema = "
