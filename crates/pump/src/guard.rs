@@ -10,7 +10,7 @@ pub(crate) const NAME: &str = "watershed";
 /// that exists is not replaced, because it would keep its owner.
 const STATEMENTS: &str = "
 CREATE SCHEMA IF NOT EXISTS watershed;
-DROP FUNCTION IF EXISTS watershed.unpublish_tables_without_identity;
+DROP FUNCTION IF EXISTS watershed.unpublish_tables_without_identity CASCADE;
 CREATE FUNCTION watershed.unpublish_tables_without_identity() RETURNS event_trigger
 LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 DECLARE published record;

@@ -200,8 +200,8 @@ impl Plan {
                 "event trigger {name} is new: it unpublishes a table that loses its key"
             ));
         } else if database.needs_guard() {
-            let text = "if a published table loses its key, its updates fail until this command has noticed; a superuser can prevent that";
-            self.problem(false, text, format!("{};", guard::statements()));
+            let text = "the updates of a published table would fail when it loses its key; name a publication of yours with --publication, or run this as a superuser";
+            self.problem(is_new, text, format!("{};", guard::statements()));
         }
         for step in database.steps() {
             let is_creation = step.statement.starts_with("CREATE");

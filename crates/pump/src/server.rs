@@ -25,7 +25,7 @@ pub(crate) struct Server {
     pub(crate) is_unbounded: bool,
     pub(crate) may_create: bool,
     pub(crate) is_superuser: bool,
-    /// Whether the database has the [event trigger](crate::guard).
+    /// Whether the [event trigger](crate::guard) exists and is enabled.
     pub(crate) has_guard: bool,
     pub(crate) time_us: i64,
     pub(crate) end: Lsn,
@@ -64,7 +64,7 @@ impl Server {
               'is_standby', pg_is_in_recovery(), 'is_logical', current_setting('wal_level') = 'logical',
               'is_unbounded', coalesce(current_setting('max_slot_wal_keep_size', true) = '-1', false),
               'may_create', has_database_privilege(current_database(), 'CREATE'),
-              'is_superuser', current_setting('is_superuser')::bool, 'has_guard', EXISTS (SELECT FROM pg_event_trigger WHERE evtname = {}),
+              'is_superuser', current_setting('is_superuser')::bool, 'has_guard', EXISTS (SELECT FROM pg_event_trigger WHERE evtname = {} AND evtenabled IN ('O', 'A')),
               'time_us', (extract(epoch FROM now()) * 1e6)::int8, 'end', {END},
               'slot', (SELECT to_json(s) FROM pg_replication_slots s WHERE slot_name = {}))",
             literal(crate::guard::NAME),

@@ -90,6 +90,24 @@ async fn dry_run_changes_nothing_and_its_statements_cure_its_problems() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn nothing_is_published_without_the_event_trigger() {
+    let schema = "CREATE ROLE capture LOGIN REPLICATION; ALTER DATABASE postgres OWNER TO capture;
+        SET ROLE capture; CREATE TABLE item (id int PRIMARY KEY)";
+    let pair = Pair::new(Release::Newest, schema).await;
+    let url = pair.postgres.url.replace("postgres@", "capture@");
+    let (status, message) = Pump::start(&url, SLOT, &pair.server.http, &CREATE).ended();
+    assert_eq!(status.code(), Some(1), "{message}");
+    let count = "SELECT count(*) FROM pg_publication";
+    assert_eq!(pair.postgres.psql(count), "0");
+
+    let cure = message.lines().find(|it| it.contains("EVENT TRIGGER"));
+    pair.postgres.psql(cure.expect("the statement"));
+    let pump = Pump::start(&url, SLOT, &pair.server.http, &CREATE);
+    logged(&pump, "streaming").await;
+    assert_eq!(pair.postgres.psql(count), "2");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn wrong_name_ends_the_command_before_it_makes_a_slot() {
     let pair = Pair::new(Release::Debian, SCHEMA).await;
     for (flag, value, code, part) in [
