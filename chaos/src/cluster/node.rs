@@ -181,6 +181,8 @@ impl Node {
     /// # Errors
     /// When the disk is a folder.
     pub fn cut_power(&self) -> anyhow::Result<()> {
+        // A process that went on would see its reads fail, which is damage and not a power cut.
+        self.signal("STOP");
         self.disk.shut_down()?;
         self.process.kill_and(|| self.disk.remount())
     }
