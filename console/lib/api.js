@@ -7,8 +7,9 @@ import { DeadlineError, resumable } from "./work.js";
 /** @typedef {{ name: string, type: string, description: string }} Column */
 /** @typedef {{ field: string, values: { value: string, count: number }[], total: number, max_error: number }} Facet */
 /**
- * A request with a signal only reads. It can be stopped and continued, unless it `isPlain`.
- * @typedef {{ body?: object, signal?: AbortSignal, headers?: Record<string, string>, isPlain?: boolean }} Options
+ * A request with a signal only reads. It can be stopped and continued, unless it `isPlain`. One that
+ * `isBackground` never asks for a key.
+ * @typedef {{ body?: object, signal?: AbortSignal, headers?: Record<string, string>, isPlain?: boolean, isBackground?: boolean }} Options
  */
 /** @import { Job } from "./work.js" */
 
@@ -74,7 +75,7 @@ async function send(path, options, job) {
   const failure = await response.json().catch(() => ({}));
   const { code, error, message = error ?? `HTTP status ${response.status}` } = failure;
   if (job && (code === DEADLINE_EXCEEDED || failure.errorType === "timeout")) throw new DeadlineError(message);
-  if (code === UNAUTHENTICATED || (error && response.status === 401)) {
+  if (!options.isBackground && (code === UNAUTHENTICATED || (error && response.status === 401))) {
     const { promptForKey } = await import("../ui/dialogs.js");
     if (key !== apiKey() || (await promptForKey(key ? message : ""))) return send(path, options, job);
   }

@@ -1,6 +1,7 @@
 /** @file The bar above every view: its tenant, its environment and its guide. */
 import { ApiError, apiKey, json } from "../lib/api.js";
 import { guideLink, param, setParams } from "../lib/url.js";
+import { showFiring } from "./firing.js";
 
 const [tenant, environment, unfiltered, guide] = ["tenant", "environment", "unfiltered", "guide"].map(
   (id) => /** @type {HTMLElement} */ (document.getElementById(id)),
@@ -21,6 +22,7 @@ export function showContext(entry) {
   unfiltered.hidden = !(param("environment") && names.some((name) => name === "*" || param(name)));
   guide.setAttribute("href", guideLink(entry?.getAttribute("data-guide") ?? "use/console"));
   tenant.hidden = environment.hidden = !entry;
+  if (entry) showFiring();
   if (entry && !param("tenant") && implied.key !== apiKey()) findTenant();
 }
 

@@ -1,7 +1,7 @@
 //! Messages from `proto/`, without protoc.
 
 /// Messages that are read from JSON.
-const REQUESTS: [&str; 13] = [
+const REQUESTS: [&str; 14] = [
     "TrackRequest",
     "EventStep",
     "FunnelRequest",
@@ -12,6 +12,7 @@ const REQUESTS: [&str; 13] = [
     "DropoffRequest",
     "ApplyRulesRequest",
     "TestRulesRequest",
+    "DismissAlertsRequest",
     "CreateKeyRequest",
     "GetPolicyRequest",
     "UsageRequest",
@@ -44,6 +45,7 @@ const ANSWERS: &[&str] = &[
     "Alert",
     "TestRulesResponse",
     "RuleTest",
+    "DismissAlertsResponse",
     "ApiKey",
     "CreatedKey",
     "ListKeysResponse",
@@ -115,6 +117,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     config.btree_map([
         ".watershed.v1.RuleStatus",
         ".watershed.v1.Alert",
+        ".watershed.v1.DismissAlertsRequest",
         ".watershed.v1.PeerAnswer",
         ".watershed.v1.DeletionPreview",
     ]);

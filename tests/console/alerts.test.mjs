@@ -194,7 +194,7 @@ test("the rule of a chart of requests has one value for its whole window", async
   await fill({ Group: "requests", "Interval of the group": "1s", Window: "1h", Threshold: "0.04" });
   await field("For").selectOption("");
   await save();
-  assert.match(await row("active", "web: Requests per minute").innerText(), /Value 0.05,/);
+  assert.match(await row("active", "web: Requests per minute").innerText(), /Value 0.05\/min,/);
 });
 
 test("an edit keeps a concurrent change of another rule, refuses one of its own, and deletes", async () => {
@@ -296,4 +296,24 @@ test("hostile text in rules, alerts and forged transitions stays text", async ()
   await press(page, "Delete rule");
   await confirm("Delete");
   assert.equal(await stored(TEXT), undefined);
+});
+
+test("an alert that has lost its data is in the navigation and on Overview until it is dismissed", async () => {
+  const rule = { alert: "Dead", measure: "error_rate", search: "service:dead", window: "3s", above: "5%" };
+  await apply("dead", [rule]);
+  const timestamp = new Date(Date.now() + 5000).toISOString();
+  const ids = { trace_id: "d".repeat(32), span_id: "d".repeat(16) };
+  await server.send([
+    { event_type: "trace", event_name: "GET /", service_name: "dead", http_status: 500, timestamp, ...ids },
+  ]);
+  await visit(page, server, "alerts");
+  const alert = row("active", "Dead");
+  await alert.getByText(/^No data since .*The last value was 100%, above 5%$/).waitFor();
+  await visit(page, server, "overview");
+  assert.match(await page.locator(".firing tr", { hasText: "Dead" }).innerText(), /^no data\s+Dead\s+No data since/);
+  await page.locator("#views a[data-firing]", { hasText: "Alerts" }).waitFor();
+  await visit(page, server, "alerts");
+  await alert.getByRole("button", { name: "Dismiss" }).click();
+  await confirm("Dismiss");
+  await alert.waitFor({ state: "detached" });
 });

@@ -38,6 +38,7 @@ test("a page preloads the files of its view", async () => {
     "lib/url.js",
     "ui/context.js",
     "lib/api.js",
+    "ui/firing.js",
     "lib/environment.js",
     "lib/work.js",
     "lib/conditions.js",

@@ -9,6 +9,7 @@ mod formats;
 mod limits;
 mod long;
 mod management;
+mod no_data;
 pub(crate) mod node;
 mod outage;
 mod programs;

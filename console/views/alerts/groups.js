@@ -1,9 +1,10 @@
 /** @file Reads and changes groups of rules. A change never replaces one that it has not seen. */
 import { ApiError, json } from "../../lib/api.js";
+import { countFiring } from "../../ui/firing.js";
 
 /** @import { Row } from "../../lib/api.js" */
 /** @typedef {Record<string, string>} Labels */
-/** @typedef {{ labels: Labels, annotations: Labels, value: number?, active_at_ms: number, fired_at_ms: number?, ended_at_ms: number?, link: string, is_silenced: boolean }} Alert */
+/** @typedef {{ labels: Labels, annotations: Labels, value: number?, active_at_ms: number, fired_at_ms: number?, ended_at_ms: number?, link: string, is_silenced: boolean, no_data_since_ms: number?, reading: string }} Alert */
 /** @typedef {Row & { name: string, warnings: string[], alerts: Alert[] }} Status */
 /** @typedef {{ name: string, version: number, interval_ms: number, definition: string, rules: Status[] }} Group */
 /** @typedef {Row & { name: string, rules: Row[] }} Definition a group as in a rule file */
@@ -15,7 +16,11 @@ const ATTEMPTS_MAX = 3;
 export class Conflict extends Error {}
 
 /** @param {AbortSignal} [signal] @returns {Promise<{ groups: Group[], destinations: string[] }>} */
-export const loadGroups = (signal) => json("rules", { signal });
+export async function loadGroups(signal) {
+  const loaded = await json("rules", { signal });
+  countFiring(loaded.groups);
+  return loaded;
+}
 
 /** @param {Group | undefined} group @param {string} name @returns {Definition} */
 export const definitionOf = (group, name) => (group ? JSON.parse(group.definition) : { name, rules: [] });

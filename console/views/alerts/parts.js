@@ -2,14 +2,19 @@
 
 import { h } from "../../lib/dom.js";
 import { asText } from "../../lib/event.js";
+import { dateTime } from "../../lib/format.js";
 import { DAY } from "../../lib/time.js";
 import { guideLink } from "../../lib/url.js";
+
+/** @import { Alert } from "./groups.js" */
 
 /** @type {Map<string, string>} */
 const TONES = new Map(
   Object.entries({
     firing: "bad",
     failed: "bad",
+    no_data: "bad",
+    resumed: "bad",
     pending: "warn",
     skipped: "warn",
     resolved: "good",
@@ -20,7 +25,18 @@ const TONES = new Map(
 const UNITS = Object.entries({ d: DAY, h: 3_600_000, m: 60_000, s: 1000 });
 
 /** @param {string} state */
-export const stateBadge = (state) => h("span", `badge ${TONES.get(state) ?? "muted"}`, state);
+export const stateBadge = (state) => h("span", `badge ${TONES.get(state) ?? "muted"}`, state.replace("_", " "));
+
+/** @param {Alert} alert */
+export const alertBadge = ({ no_data_since_ms, fired_at_ms }) =>
+  stateBadge(no_data_since_ms ? "no_data" : fired_at_ms ? "firing" : "pending");
+
+/** An alert's value and time, in words. @param {Alert} alert */
+export function situation({ no_data_since_ms, fired_at_ms, active_at_ms, reading, value }) {
+  const since = dateTime(no_data_since_ms ?? fired_at_ms ?? active_at_ms);
+  if (!no_data_since_ms) return `Value ${reading || valueText(value)}, since ${since}`;
+  return `No data since ${since}${reading && `. The last value was ${reading}`}`;
+}
 
 /** All labels but the name of the rule. @param {Record<string, unknown>} labels */
 export const labelBadges = (labels) =>

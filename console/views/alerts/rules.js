@@ -1,11 +1,12 @@
 /** @file The active alerts, and the rules by group. The page follows the server. */
+import { json } from "../../lib/api.js";
 import { errorBox, h } from "../../lib/dom.js";
 import { count, dateTime, duration, plural } from "../../lib/format.js";
 import { link, param, watch } from "../../lib/url.js";
 import { askUntilDone } from "../../ui/ask.js";
 import { card, empty, heading, linkButton, muted } from "../../ui/parts.js";
 import { definitionOf, deleteGroup, loadGroups } from "./groups.js";
-import { eventsLink, labelBadges, noDestination, spanText, stateBadge, valueText } from "./parts.js";
+import { alertBadge, eventsLink, labelBadges, noDestination, situation, spanText, stateBadge } from "./parts.js";
 import { patch } from "./patch.js";
 import { addSilence } from "./silences.js";
 
@@ -111,23 +112,29 @@ const notes = (annotations) =>
 
 /** @param {{ group: Group, rule: Status, nth: number, alert: Alert }} entry @param {() => void} refresh */
 function alertRow({ group, rule, nth, alert }, refresh) {
-  const since = dateTime(alert.fired_at_ms ?? alert.active_at_ms);
+  const dismiss = async () => {
+    const question = h("p", {}, "End this alert, although its data has not returned?");
+    const body = { labels: alert.labels };
+    await askUntilDone("Dismiss alert", "Dismiss", [question], () => json("alerts/dismiss", { body }));
+    refresh();
+  };
   return h(
     "article",
     { "data-key": JSON.stringify([group.name, nth, alert.labels]) },
-    h("div", "state", stateBadge(alert.fired_at_ms ? "firing" : "pending")),
+    h("div", "state", alertBadge(alert)),
     h(
       "div",
       "about",
       h("div", "row", h("h3", {}, rule.name), labelBadges(alert.labels), alert.is_silenced && stateBadge("silenced")),
       notes(alert.annotations),
-      h("p", "muted", `Value ${valueText(alert.value)}, since ${since}`),
+      h("p", "muted", situation(alert)),
     ),
     h(
       "div",
       "row actions",
       eventsLink(alert.link),
       action("Silence", () => addSilence(alert.labels).then(refresh)),
+      alert.no_data_since_ms !== null && action("Dismiss", dismiss),
     ),
   );
 }

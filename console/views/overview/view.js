@@ -1,4 +1,4 @@
-/** @file The start page: events, services, errors and log patterns of the time range, each leading to its view. */
+/** @file The start page: firing alerts, and events, services, errors and log patterns of the time range, each leading to its view. */
 
 import { TimeChart } from "../../charts/time/chart.js";
 import { byOutcome } from "../../charts/time/columns.js";
@@ -6,7 +6,7 @@ import { facets, json, sql } from "../../lib/api.js";
 import { ACTIVITY_SQL } from "../../lib/conditions.js";
 import { h } from "../../lib/dom.js";
 import { inEnvironmentSql } from "../../lib/environment.js";
-import { count, dateTime, percent, RED } from "../../lib/format.js";
+import { count, dateTime, percent, plural, RED } from "../../lib/format.js";
 import { bounds, currentRange, DAY, parseTime, rangeKey, rangeParams, setRange, stepOf } from "../../lib/time.js";
 import { link, navigate, param } from "../../lib/url.js";
 import { keepActions } from "../../ui/keep.js";
@@ -16,6 +16,8 @@ import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
 import { trend } from "../../ui/trend.js";
+import { loadGroups } from "../alerts/groups.js";
+import { alertBadge, eventsLink, labelBadges, situation } from "../alerts/parts.js";
 import { title } from "../errors/title.js";
 import { template } from "../logs/template.js";
 import { groupTable } from "../services/groups.js";
@@ -41,7 +43,7 @@ const OF_VIEWS = {
 
 /** @type {import("../../main.js").View} */
 export default function overview(page, signal) {
-  const cards = Object.entries({ volume, services, errors, logs }).map(([name, render]) => ({
+  const cards = Object.entries({ firing, volume, services, errors, logs }).map(([name, render]) => ({
     element: region(`card ${name}`),
     render,
   }));
@@ -64,6 +66,29 @@ const load = (path, signal, more = {}) =>
 
 /** @param {string} label @param {string} href */
 const more = (label, href) => h("a", { href }, label);
+
+/** The alerts of now, whatever the time range is. @param {AbortSignal} signal */
+async function firing(signal) {
+  const rules = (await loadGroups(signal)).groups.flatMap((group) => group.rules);
+  const all = rules.flatMap((rule) => rule.alerts).filter((alert) => alert.fired_at_ms);
+  const failing = rules.filter((rule) => rule.error).length;
+  return (
+    all.length + failing > 0 && [
+      heading(
+        `${plural(all.length, "alert")} firing`,
+        failing > 0 && h("span", "bad", `${plural(failing, "rule")} cannot be evaluated`),
+        more("All alerts", link("alerts")),
+      ),
+      all.length > 0 &&
+        table(all.toSorted((a, b) => b.active_at_ms - a.active_at_ms).slice(0, ROWS_MAX), [
+          { title: "State", cell: alertBadge },
+          { title: "Alert", cell: ({ labels }) => h("div", "row", labels.alertname, labelBadges(labels)) },
+          { title: "Situation", cell: situation },
+          { title: "Open", wideOnly: true, cell: (alert) => eventsLink(alert.link) },
+        ]),
+    ]
+  );
+}
 
 /** @param {AbortSignal} signal */
 async function volume(signal) {

@@ -170,6 +170,13 @@ impl GroupState {
         self.outbox.len() > waiting
     }
 
+    /// Ends the alerts without data that have all these labels, and returns their number.
+    pub fn dismiss(&mut self, labels: &Labels, now_ms: i64) -> usize {
+        let (waiting, rules) = (self.outbox.len(), self.rules.values_mut());
+        (self.outbox).extend(rules.flat_map(|rule| rule.dismiss(labels, now_ms)));
+        self.outbox.len() - waiting
+    }
+
     /// Whether a key is that of a state with alerts about rules.
     #[must_use]
     pub fn is_of_problems(key: &str) -> bool {

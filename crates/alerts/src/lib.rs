@@ -3,11 +3,13 @@
 //! The crate has no clock and does no I/O. The same results at the same times give the same
 //! transitions, so another node can continue from any stored state.
 
+mod activity;
 mod compile;
 mod file;
 mod format;
 mod group_state;
 mod matches;
+mod no_data;
 mod notification;
 mod rule;
 mod state;
@@ -15,6 +17,7 @@ mod template;
 #[cfg(test)]
 mod tests;
 
+pub use activity::{Activity, Origin, key_of};
 pub use file::{ErrorChange, Group, RuleFile, RuleText};
 pub use group_state::{GroupState, Problem};
 pub use matches::{Matches, RuleError, Sample};

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use watershed_panels::{Labels, Measure};
 use watershed_promql::NAME;
 
+use crate::activity::{Activity, Origin};
 use crate::rule::{ALERTS_MAX, LABEL_BYTES_MAX, LABELS_MAX, Rule, Source, label_name};
 use crate::template::{Environment, Failure, Renderer, Template};
 use crate::{bytes_of, cut};
@@ -27,6 +28,8 @@ pub struct Sample {
     pub events: String,
     /// Annotations that the rule's own replace.
     pub notes: Labels,
+    /// Without one, its alert ends when it no longer matches.
+    pub origin: Option<Origin>,
 }
 
 /// The reason why an evaluation has no result.
@@ -58,9 +61,22 @@ pub struct Matches {
     overflow: Sample,
     /// The first failure of a template, or else the first warning of the query.
     pub(crate) warning: String,
+    pub(crate) activity: Option<Activity>,
 }
 
 impl Matches {
+    /// Whether one of them needs an [`Activity`].
+    #[must_use]
+    pub fn needs_activity(&self) -> bool {
+        self.found.iter().any(|sample| sample.origin.is_some())
+    }
+
+    /// Adds the senders that have data, if these or [the state](crate::RuleState::needs_activity) need them.
+    #[must_use]
+    pub fn with_activity(self, activity: Option<Activity>) -> Self {
+        Self { activity, ..self }
+    }
+
     /// Adds the warnings of the rule's query.
     #[must_use]
     pub fn warned(mut self, warnings: &[String]) -> Self {

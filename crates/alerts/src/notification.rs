@@ -133,14 +133,17 @@ impl RuleState {
         let all = self.resolved.iter().chain(&self.alerts);
         let alerts = Vec::from_iter(all.filter(|alert| alert.concerns(route, silences, now_ms)));
         let sent_ms = self.sent_ms.get(&route.name).copied().unwrap_or_default();
-        let is_news = |alert: &&Alert| alert.announced.get(&route.name) != Some(&alert.phase());
+        let is_news = |alert: &&Alert| {
+            alert.announced.get(&route.name) != Some(&alert.phase())
+                || alert.announced_no_data.contains(&route.name) != alert.no_data_ms.is_some()
+        };
         if alerts.is_empty() || !alerts.iter().any(is_news) && now_ms - sent_ms < route.repeat_ms {
             return None;
         }
         let content = Vec::from_iter(
             alerts
                 .iter()
-                .map(|one| (&one.labels, one.active_ms, one.phase())),
+                .map(|one| (&one.labels, one.active_ms, one.state())),
         );
         let identity = serde_json::json!([route.name, sent_ms, content]).to_string();
         Some(Notification {
@@ -152,14 +155,13 @@ impl RuleState {
 
     /// Records that a route has taken a notification. Alerts may have changed since it was made.
     pub fn delivered(&mut self, route: &str, sent: &Notification, now_ms: i64) {
-        let phases = sent
-            .alerts
-            .iter()
-            .map(|one| ((&one.labels, one.active_ms), one.phase()));
-        let phases = std::collections::BTreeMap::from_iter(phases);
+        let sent = (sent.alerts.iter()).map(|one| ((&one.labels, one.active_ms), one));
+        let sent = std::collections::BTreeMap::from_iter(sent);
         for alert in self.resolved.iter_mut().chain(&mut self.alerts) {
-            if let Some(phase) = phases.get(&(&alert.labels, alert.active_ms)).copied() {
-                alert.announced.insert(route.to_owned(), phase);
+            if let Some(sent) = sent.get(&(&alert.labels, alert.active_ms)).copied() {
+                alert.announced.insert(route.to_owned(), sent.phase());
+                alert.announced_no_data.remove(route);
+                (alert.announced_no_data).extend(sent.no_data_ms.map(|_| route.to_owned()));
             }
         }
         self.sent_ms.insert(route.to_owned(), now_ms);

@@ -1,11 +1,12 @@
-//! The state machine of a rule, which follows Prometheus.
+//! The state machine of a rule. For PromQL it follows Prometheus.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use watershed_documents::is_default;
 use watershed_panels::{Labels, page_link};
 
+use crate::activity::{Origin, key_of};
 use crate::file::Group;
 use crate::matches::{Matches, RuleError};
 use crate::rule::{ALERTS_MAX, Rule};
@@ -50,6 +51,11 @@ pub enum Phase {
     Recovered,
     /// Evaluations or notifications were given up.
     Skipped,
+    /// A firing alert lost its data. It goes on firing.
+    #[serde(rename = "no_data")]
+    NoData,
+    /// It has data again, and still matches.
+    Resumed,
 }
 
 impl Phase {
@@ -64,6 +70,8 @@ impl Phase {
             "failed",
             "recovered",
             "skipped",
+            "no_data",
+            "resumed",
         ][self as usize]
     }
 }
@@ -93,6 +101,26 @@ pub struct Alert {
     pub erased: Erased,
     /// The last phase that each route has been sent.
     pub(crate) announced: BTreeMap<String, Phase>,
+    /// The routes whose last notification was that it has no data.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) announced_no_data: BTreeSet<String>,
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) origin: Option<Origin>,
+    /// The end of the last window in which it matched, if it has an origin.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) matched_ms: i64,
+    /// The time of the newest event of its origin.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) heard_ms: Option<i64>,
+    /// The same, once a whole window has had none.
+    #[serde(skip_serializing_if = "is_default")]
+    pub no_data_ms: Option<i64>,
+    /// Whether its rule has `absent`, so that it never has data.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) is_of_absence: bool,
+    /// The reason of an end that is no recovery.
+    #[serde(skip_serializing_if = "is_default")]
+    pub ending: String,
 }
 
 impl Alert {
@@ -195,6 +223,9 @@ pub struct RuleState {
     pub waiting: String,
     /// Pending and firing.
     pub alerts: Vec<Alert>,
+    /// The keys of the labels of dismissed alerts, for as long as they match.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) dismissed: BTreeSet<u64>,
     /// Not yet announced to all routes.
     pub resolved: Vec<Alert>,
     /// The time of the last notification of each route.
@@ -234,6 +265,7 @@ impl RuleState {
                 alert.active_ms = alert.active_ms.min(now_ms);
             }
             alert.missing_ms = alert.missing_ms.map(|since_ms| since_ms.min(now_ms));
+            (alert.matched_ms, alert.heard_ms) = (alert.matched_ms.min(now_ms), None);
         }
         for sent_ms in self.sent_ms.values_mut() {
             *sent_ms = now_ms.min(*sent_ms);
@@ -251,7 +283,7 @@ impl RuleState {
         let texts = [&self.error, &self.waiting, &self.warning, &self.name].into_iter();
         let texts = texts.chain(&self.notify).map(String::len);
         let alerts = self.alerts.iter().chain(&self.resolved).map(Alert::bytes);
-        size_of::<Self>() + texts.chain(alerts).sum::<usize>()
+        size_of::<Self>() + 24 * self.dismissed.len() + texts.chain(alerts).sum::<usize>()
     }
 
     /// A transition of the rule itself.
@@ -267,7 +299,7 @@ impl RuleState {
         }
     }
 
-    fn change(&self, phase: Phase, at_ms: i64, alert: &Alert) -> Transition {
+    pub(crate) fn change(&self, phase: Phase, at_ms: i64, alert: &Alert) -> Transition {
         Transition {
             alert: Some(alert.clone()),
             ..self.note(phase, at_ms, String::new())
@@ -304,7 +336,13 @@ impl RuleState {
             }
         };
         (self.excesses, self.warning) = (0, std::mem::take(&mut matches.warning));
-        let mut found = matches.by_labels();
+        let activity = matches.activity.take();
+        let (mut found, dismissed) = (matches.by_labels(), std::mem::take(&mut self.dismissed));
+        if !dismissed.is_empty() {
+            let hidden =
+                found.extract_if(.., |labels, _| dismissed.contains(&key_of(labels.iter())));
+            (self.dismissed).extend(hidden.map(|(labels, _)| key_of(labels.iter())));
+        }
         changes.extend(had_failed.then(|| self.note(Phase::Recovered, at_ms, String::new())));
         let known = std::mem::take(&mut self.alerts).into_iter();
         let mut all = Vec::from_iter(known.map(|alert| (found.remove(&alert.labels), alert)));
@@ -319,20 +357,22 @@ impl RuleState {
             all.push((Some(sample), alert));
         }
         for (sample, mut alert) in all {
+            alert.origin = sample.as_ref().map_or(alert.origin, |sample| sample.origin);
+            if let Some(activity) = &activity {
+                alert.hear(activity);
+            }
             let Some(sample) = sample else {
-                let since_ms = *alert.missing_ms.get_or_insert(at_ms);
-                let may_stay = alert.fired_ms.is_some() && alert.erased < Erased::Surely;
-                if may_stay && at_ms - since_ms < rule.text.keep_firing_for.0 {
-                    self.alerts.push(alert);
-                } else {
-                    changes.push(self.end(alert, at_ms));
-                }
+                changes.extend(self.miss(alert, rule, at_ms, activity.as_ref()));
                 continue;
             };
+            alert.is_of_absence = rule.text.absent;
+            alert.matched_ms = sample.origin.map_or(0, |_| at_ms - rule.offset_ms);
             (alert.value, alert.missing_ms) = (sample.value.to_bits(), None);
             (alert.reading, alert.erased) = (rule.reading(sample.value), Erased::No);
             (alert.annotations, alert.events) = (sample.notes, sample.events);
-            if alert.fired_ms.is_none() && at_ms - alert.active_ms >= rule.text.hold.0 {
+            if alert.no_data_ms.take().is_some() {
+                changes.push(self.change(Phase::Resumed, at_ms, &alert));
+            } else if alert.fired_ms.is_none() && at_ms - alert.active_ms >= rule.text.hold.0 {
                 alert.fired_ms = Some(at_ms);
                 changes.push(self.change(Phase::Firing, at_ms, &alert));
             } else if alert.active_ms == at_ms {

@@ -1,8 +1,10 @@
 //! Alert rules. Reading and testing need the scope `query`, and a change `edit`.
 
+use std::collections::BTreeMap;
+
 use watershed_schema::proto::{
-    ApplyRulesRequest, ApplyRulesResponse, ListRulesRequest, ListRulesResponse, TestRulesRequest,
-    TestRulesResponse,
+    ApplyRulesRequest, ApplyRulesResponse, DismissAlertsRequest, ListRulesRequest,
+    ListRulesResponse, TestRulesRequest, TestRulesResponse,
 };
 
 use crate::services::alert_service_client::AlertServiceClient;
@@ -61,6 +63,16 @@ impl Alerts {
     pub async fn delete(&self, group: &str) -> Result<(), Error> {
         let version = self.objects.get("alert_rule", group).await?.version;
         self.objects.delete("alert_rule", group, version).await
+    }
+
+    /// Ends the alerts without data that have all these labels, and returns their number.
+    ///
+    /// # Errors
+    /// [`Error::Status`].
+    pub async fn dismiss(&self, labels: BTreeMap<String, String>) -> Result<u64, Error> {
+        let request = DismissAlertsRequest { labels };
+        let response = self.service.clone().dismiss_alerts(request).await;
+        Ok(response.map_err(Error::of_change)?.into_inner().dismissed)
     }
 
     /// Evaluates a rule file over the past, without storing or sending anything.

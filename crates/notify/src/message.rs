@@ -59,6 +59,11 @@ fn pairs(labels: &Labels) -> impl Iterator<Item = String> {
     own.map(|(name, value)| format!("{name}: {value}"))
 }
 
+fn annotations(alert: &Alert) -> Labels {
+    let own = alert.annotations.clone().into_iter();
+    own.chain(alert.caveat()).collect()
+}
+
 impl Message<'_> {
     /// The same for each attempt.
     pub(crate) fn id(&self) -> String {
@@ -90,7 +95,7 @@ impl Message<'_> {
     fn alert(&self, alert: &Alert, end_of_firing: &str) -> Value {
         json!({
             "labels": self.labels(alert),
-            "annotations": alert.annotations,
+            "annotations": annotations(alert),
             "startsAt": alert.fired_ms.map(rfc3339),
             "endsAt": alert.resolved_ms.map_or_else(|| end_of_firing.to_owned(), rfc3339),
             "generatorURL": self.link(alert),
@@ -129,15 +134,18 @@ impl Message<'_> {
             "receiver": self.route,
             "groupLabels": group,
             "commonLabels": common(&|alert| self.labels(alert)),
-            "commonAnnotations": common(&|alert| alert.annotations.clone()),
+            "commonAnnotations": common(&annotations),
             "externalURL": self.external_url,
             "alerts": Value::from_iter(each),
         })
     }
 
     pub(crate) fn subject(&self) -> String {
+        let has = |state| (self.notification.alerts.iter()).any(|alert| alert.state() == state);
         let state = match self.firing() {
+            0 if has("ended") => "ENDED".to_owned(),
             0 => "RESOLVED".to_owned(),
+            count if !has("firing") => format!("NO DATA:{count}"),
             count => format!("FIRING:{count}"),
         };
         one_line(&format!(
@@ -182,7 +190,7 @@ impl Message<'_> {
                     self.external_url, self.tenant
                 );
             }
-            let mut paragraph = format!("*{}* <{link}|Events>", alert.phase().as_str());
+            let mut paragraph = format!("*{}* <{link}|Events>", alert.state());
             let labels = Vec::from_iter(pairs(&alert.labels)).join(", ");
             let mut texts = Vec::from_iter(pairs(&alert.annotations).take(3));
             // A fingerprint says less than the exception's own text.
@@ -190,6 +198,7 @@ impl Message<'_> {
             if !texts.iter().any(|text| text.contains(&alert.reading)) {
                 texts.insert(0, format!("value: {}", alert.reading));
             }
+            texts.splice(..0, alert.caveat().map(|(_, text)| text));
             for text in texts
                 .into_iter()
                 .filter(|text| !text.is_empty())
@@ -206,12 +215,14 @@ impl Message<'_> {
 
     pub(crate) fn plain_text(&self) -> String {
         let paragraphs = self.paragraphs(MAIL_ALERTS_MAX, MAIL_BYTES_MAX, |alert| {
-            let since = rfc3339(alert.resolved_ms.or(alert.fired_ms).unwrap_or_default());
-            let lines = pairs(&alert.annotations).chain(pairs(&alert.labels));
+            let since_ms = alert.resolved_ms.or(alert.no_data_ms).or(alert.fired_ms);
+            let since = rfc3339(since_ms.unwrap_or_default());
+            let caveat = alert.caveat().map(|(_, text)| text).into_iter();
+            let lines = caveat.chain(pairs(&alert.annotations).chain(pairs(&alert.labels)));
             let lines = String::from_iter(lines.map(|line| format!("  {}\r\n", one_line(&line))));
             format!(
                 "{} since {since}, value {}\r\n{lines}Events: {}\r\n",
-                alert.phase().as_str(),
+                alert.state(),
                 Some(alert.reading.clone())
                     .filter(|text| !text.is_empty())
                     .unwrap_or(alert.value().to_string()),

@@ -13,6 +13,8 @@ use crate::services::REQUESTS;
 use crate::vitals;
 
 const MARKS_MAX: usize = 100;
+/// The fields that name a service.
+pub const SERVICE_FIELDS: [&str; 3] = ["service_name", "service_namespace", "resource_ns"];
 
 /// The times for which a measure has a value.
 #[derive(Clone, Copy, Debug)]
@@ -150,12 +152,19 @@ fn parts(
     ))
 }
 
-/// The `time`, `service` and `version` of each release that followed another in the frame. Of a search, only
-/// the terms that choose services count.
-pub fn releases(search: &str, variables: &Labels) -> Result<String, QueryError> {
-    let is_of_service = |field: &String| {
-        ["service_name", "service_namespace", "resource_ns"].contains(&field.as_str())
-    };
+/// SQL for the events of which a measure is made.
+#[must_use]
+pub fn population(measure: Measure) -> String {
+    match measure.vital() {
+        Some(name) => format!("vital_name = '{name}'"),
+        None if measure == Measure::Exceptions => "error_fingerprint IS NOT NULL".to_owned(),
+        None => REQUESTS.to_owned(),
+    }
+}
+
+/// SQL for the terms of a search that choose services, each after `AND`.
+pub fn of_services(search: &str, variables: &Labels) -> Result<String, QueryError> {
+    let is_of_service = |field: &String| SERVICE_FIELDS.contains(&field.as_str());
     let mut terms = search_terms(search, variables)?;
     terms.retain(|term| term.fields.iter().all(is_of_service));
     let terms = terms.iter().map(|term| {
@@ -165,6 +174,12 @@ pub fn releases(search: &str, variables: &Labels) -> Result<String, QueryError> 
             if term.is_negated { "NOT " } else { "" }
         )
     });
+    Ok(terms.collect())
+}
+
+/// The `time`, `service` and `version` of each release that followed another in the frame. Of a search, only
+/// the terms that choose services count.
+pub fn releases(search: &str, variables: &Labels) -> Result<String, QueryError> {
     Ok(format!(
         "SELECT first AS time, service, version, 1 AS value FROM (
            SELECT left(service_name, 100) AS service, left(service_version, 100) AS version, min(since) AS first,
@@ -172,6 +187,6 @@ pub fn releases(search: &str, variables: &Labels) -> Result<String, QueryError> 
            FROM (SELECT service_name, service_version, min(timestamp) AS since
              FROM events WHERE service_version IS NOT NULL{} GROUP BY 1, 2) GROUP BY 1, 2)
          WHERE place > 1 ORDER BY 1 DESC LIMIT {MARKS_MAX}",
-        String::from_iter(terms)
+        of_services(search, variables)?
     ))
 }

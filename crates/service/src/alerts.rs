@@ -1,5 +1,7 @@
 //! Applies the alert rules of the caller's tenant. `ruler` evaluates them.
 
+mod activity;
+mod dismiss;
 mod evaluate;
 mod held;
 mod points;
@@ -40,6 +42,8 @@ fn to_proto(alert: &Alert, tenant: &TenantId, end_ms: i64) -> proto::Alert {
         active_at_ms: alert.active_ms,
         fired_at_ms: alert.fired_ms,
         link: alert.link(tenant.as_str(), end_ms),
+        no_data_since_ms: alert.no_data_since_ms(),
+        reading: alert.reading.clone(),
         ..proto::Alert::default()
     }
 }

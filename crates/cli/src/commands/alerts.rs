@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand};
 use serde::Deserialize;
 use watershed_documents::rfc3339;
-use watershed_schema::proto::{TestRulesRequest, TestRulesResponse};
+use watershed_schema::proto::{Alert, TestRulesRequest, TestRulesResponse};
 
 use super::dashboards::read_document;
 use crate::Target;
@@ -19,6 +19,9 @@ pub(crate) const EXAMPLES: &str = "Examples:
   watershed alerts apply rules.yml
   watershed alerts list
   watershed alerts delete shop";
+
+/// The alerts without data that the list names for one rule.
+const NAMED_MAX: usize = 5;
 
 #[derive(Args)]
 pub(crate) struct Flags {
@@ -50,6 +53,14 @@ enum Action {
         #[command(flatten)]
         target: Target,
     },
+    /// End alerts that have no data, such as that of a service which was switched off.
+    Dismiss {
+        /// Labels that each of them has. The label alertname is the name of its rule.
+        #[arg(required = true, value_name = "LABEL=VALUE", value_parser = label)]
+        labels: Vec<(String, String)>,
+        #[command(flatten)]
+        target: Target,
+    },
     /// Show when the rules of a file would have fired. Nothing is stored or sent.
     Test {
         /// A file in the format of Prometheus, or - for standard input.
@@ -70,9 +81,25 @@ enum Action {
     },
 }
 
+fn label(text: &str) -> Result<(String, String), &'static str> {
+    let (name, value) = text
+        .split_once('=')
+        .ok_or("write it as in service_name=shop")?;
+    Ok((name.to_owned(), value.to_owned()))
+}
+
 fn labels(labels: &BTreeMap<String, String>) -> String {
     let own = labels.iter().filter(|(name, _)| *name != "alertname");
     Vec::from_iter(own.map(|(name, value)| format!("{name}={value}"))).join(", ")
+}
+
+fn no_data(alert: &Alert) -> Option<String> {
+    let (since, labels) = (rfc3339(alert.no_data_since_ms?), labels(&alert.labels));
+    Some(
+        format!("no data since {since} {labels}")
+            .trim_end()
+            .to_owned(),
+    )
 }
 
 /// The names of a file's groups. The node checks the rest.
@@ -112,6 +139,8 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
                 rows.extend(group.rules.into_iter().map(|mut rule| {
                     rule.warnings
                         .extend(Some(rule.error).filter(|error| !error.is_empty()));
+                    rule.warnings
+                        .extend(rule.alerts.iter().filter_map(no_data).take(NAMED_MAX));
                     [
                         group.name.clone(),
                         rule.name,
@@ -153,6 +182,15 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
             out::print_note(&format!("deleted the group {group}"));
             Ok(())
         }
+        Action::Dismiss { labels, target } => {
+            let alerts = target.connect().await?.alerts();
+            match alerts.dismiss(labels.into_iter().collect()).await? {
+                0 => return Err(anyhow::anyhow!("no alert without data has these labels").into()),
+                1 => out::print_note("dismissed 1 alert"),
+                count => out::print_note(&format!("dismissed {count} alerts")),
+            }
+            Ok(())
+        }
         Action::Test {
             file,
             since,
@@ -183,7 +221,10 @@ fn print_test(response: &TestRulesResponse, layout: Layout) -> Result<(), Failur
             .iter()
             .for_each(|warning| out::print_note(&format!("warning: {}: {warning}", rule.name)));
         for alert in &rule.alerts {
-            let ended = alert.ended_at_ms.map(rfc3339).unwrap_or_default();
+            let ended = alert.ended_at_ms.map(rfc3339);
+            let silent =
+                (alert.no_data_since_ms).map(|ms| format!("no data since {}", rfc3339(ms)));
+            let ended = ended.or(silent).unwrap_or_default();
             rows.extend(alert.fired_at_ms.map(|fired| {
                 [
                     rule.name.clone(),

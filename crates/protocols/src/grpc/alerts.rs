@@ -16,6 +16,14 @@ impl AlertService for Api {
         respond(self.0.apply_rules(&caller, request).await)
     }
 
+    async fn dismiss_alerts(
+        &self,
+        request: Request<proto::DismissAlertsRequest>,
+    ) -> Result<Response<proto::DismissAlertsResponse>, Status> {
+        let (caller, request) = split(request);
+        respond(self.0.dismiss_alerts(&caller, request).await)
+    }
+
     async fn list_rules(
         &self,
         request: Request<proto::ListRulesRequest>,

@@ -62,6 +62,7 @@ impl Reader {
                 ]),
                 value: row.count as f64,
                 events: marks.search(name),
+                origin: None,
             })
         };
         let samples = rows.iter().filter_map(sample).collect();

@@ -7,7 +7,8 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use watershed_access::{Caller, Refusal};
 use watershed_alerts::{
-    EVENT_NAME, Environment, LABEL_BYTES_MAX, Matches, Rule, RuleError, SERIES_NAME, Sample, Source,
+    Activity, EVENT_NAME, Environment, LABEL_BYTES_MAX, Matches, Rule, RuleError, SERIES_NAME,
+    Sample, Source,
 };
 use watershed_memory::request;
 use watershed_panels::{Labels, QueryKind};
@@ -18,7 +19,9 @@ use watershed_reports::measures::grouping;
 use watershed_schema::TenantId;
 use watershed_sources::registry;
 
+use super::activity::Watch;
 use super::{Held, Share, WRITE_PATH, encoded_labels, put_point};
+use crate::failure::Failures;
 use crate::objects::mistake;
 use crate::panels::series::{Found, ROWS_MAX, Series, Shape, condition, split};
 use crate::panels::table::{Bounds, Layout};
@@ -36,6 +39,9 @@ pub(super) const BOUNDS: Bounds = Bounds {
     series_max: ROWS_MAX,
     label_bytes_max: LABEL_BYTES_MAX + size_of::<char>(),
 };
+
+/// SQL for the time of the newest event, in milliseconds.
+pub(super) const NEWEST_MS: &str = "(max(CAST(timestamp AS BIGINT)) + 999) / 1000 AS value";
 
 /// The encoded labels of series, and their memory.
 type Recorded = (Vec<Vec<u8>>, Held);
@@ -274,14 +280,46 @@ impl Evaluator {
         Ok((series.into_iter().filter_map(last).collect(), warnings))
     }
 
+    pub(super) fn watch(&self, rule: &Rule) -> Result<Option<Watch>, Refusal> {
+        Watch::of(rule).map_err(|error| Failures::of(&self.caller).query(&error))
+    }
+
+    /// The senders of a rule's data that have events in its window; `None` if they are too many.
+    pub(crate) async fn activity(
+        &self,
+        rule: &Rule,
+        to_ms: i64,
+    ) -> Result<Option<Activity>, Refusal> {
+        let Some(watch) = self.watch(rule)? else {
+            return Ok(None);
+        };
+        let sql = format!(
+            "SELECT {}{NEWEST_MS} FROM events WHERE {}{}",
+            split(&self.caller, &watch.fields)?,
+            watch.condition,
+            grouping(watch.fields.len())
+        );
+        let range = frame(to_ms, rule.window_ms);
+        let table = (self.service).framed_table(&self.caller, &sql, range, Layout::Rows, BOUNDS);
+        Ok(whole(table.await?).ok().map(|found| {
+            watch.activity((found.series.iter()).map(|one| (&one.labels, one.points[0].1)))
+        }))
+    }
+
     /// The alerts for the samples of a rule. It computes for up to a second.
     pub(crate) fn matches(
         &self,
         rule: &Rule,
-        samples: Vec<Sample>,
+        mut samples: Vec<Sample>,
         is_known: impl Fn(&Labels) -> bool,
         to_ms: i64,
     ) -> Result<Matches, Refusal> {
+        samples.retain(|sample| rule.accepts(sample.value));
+        if !samples.is_empty()
+            && let Some(watch) = self.watch(rule)?
+        {
+            (samples.iter_mut()).for_each(|sample| sample.origin = watch.origin(&sample.labels));
+        }
         (rule.matches(samples, is_known, &At(self, to_ms))).map_err(refusal)
     }
 

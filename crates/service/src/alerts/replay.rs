@@ -6,7 +6,7 @@ use futures::stream::{self, StreamExt as _};
 use prost::Message as _;
 use tokio::runtime::Handle;
 use watershed_access::{Access, Caller, Refusal};
-use watershed_alerts::{Rule, RuleFile, RuleState, Sample, Source};
+use watershed_alerts::{Activity, Rule, RuleFile, RuleState, Sample, Source};
 use watershed_documents::{Span, at_most};
 use watershed_memory::request;
 use watershed_panels::{Labels, QueryKind};
@@ -17,10 +17,11 @@ use watershed_schema::TenantId;
 use watershed_schema::proto::{RuleTest, TestRulesRequest, TestRulesResponse};
 use watershed_supervision::boxed;
 
-use super::evaluate::{BOUNDS, frame, sample, whole};
+use super::activity::Watch;
+use super::evaluate::{BOUNDS, NEWEST_MS, frame, sample, whole};
 use super::{Evaluator, Share, to_proto};
 use crate::objects::mistake;
-use crate::panels::series::{Found, condition, split};
+use crate::panels::series::{Found, Series, condition, split};
 use crate::panels::table::{Bounds, Layout};
 use crate::{Service, TimeRange};
 
@@ -34,7 +35,10 @@ const PROMQL_STEPS_MAX: i64 = 11_000;
 const MEASURE_SUMS_MAX: i64 = 4_000_000;
 const QUERIES_MAX: i64 = 336;
 const QUERIES_AT_ONCE: usize = 4;
-const BUCKETS_MAX: usize = 500_000;
+const PAST_BOUNDS: Bounds = Bounds {
+    rows_max: 500_000,
+    ..BOUNDS
+};
 /// The memory of a response, as a multiple of its encoded length.
 const RESPONSE_FACTOR: usize = 4;
 
@@ -99,6 +103,14 @@ impl Service {
         }
         Ok(response)
     }
+}
+
+/// SQL for the end of an event's bucket. The first one begins after `from_ms`.
+fn bucket_end(from_ms: i64, width_ms: i64) -> String {
+    let (from_us, width_us) = (from_ms * 1000, width_ms * 1000);
+    format!(
+        "to_timestamp_millis({from_ms} + ((CAST(timestamp AS BIGINT) - 1 - ({from_us})) / {width_us} + 1) * {width_ms})"
+    )
 }
 
 struct Replay {
@@ -175,13 +187,22 @@ impl Replay {
             .map(evaluate)
             .buffered(at_once);
         let (mut state, mut has_warned) = (RuleState::new(rule, from_ms), false);
+        let mut senders = None;
         while let Some((at_ms, samples)) = results.next().await {
             request::check()?;
             let known = BTreeSet::from_iter(state.alerts.iter().map(|alert| &alert.labels));
             let is_known = |labels: &Labels| known.contains(labels);
             let (samples, warnings) = samples?;
             let matches = (self.evaluator).matches(rule, samples, is_known, at_ms - offset_ms)?;
-            let matches = matches.warned(&warnings);
+            let mut matches = matches.warned(&warnings);
+            if state.needs_activity() || matches.needs_activity() {
+                if senders.is_none() {
+                    senders = Some(Box::pin(self.senders(steps, test)).await?);
+                }
+                let senders = senders.as_ref().and_then(Option::as_ref);
+                let activity = senders.map(|all| self.activity_in(all, at_ms - offset_ms));
+                matches = matches.with_activity(activity);
+            }
             for change in state.step(rule, at_ms, Ok(matches)) {
                 let Some(alert) = &change.alert else {
                     return Err(Refusal::Invalid(change.reason));
@@ -191,6 +212,7 @@ impl Replay {
                 });
                 let mut entry = to_proto(alert, &self.tenant, at_ms);
                 entry.ended_at_ms = change.is_end().then_some(at_ms);
+                entry.annotations.extend(alert.caveat());
                 match known {
                     Some(known) => test.alerts[known] = entry,
                     None if test.alerts.len() < ALERTS_MAX => test.alerts.push(entry),
@@ -228,10 +250,6 @@ impl Replay {
             common_divisor(steps.step_ms, rule.window_ms),
         );
         let range: Frame = frame(steps.end_ms, steps.end_ms - from_ms);
-        let bounds = Bounds {
-            rows_max: BUCKETS_MAX,
-            ..BOUNDS
-        };
         if let QueryKind::Measure(measure) = *kind {
             let (range, times) = (
                 Frame {
@@ -241,14 +259,10 @@ impl Replay {
                 Times::Windows(rule.window_ms),
             );
             let found =
-                service.series_of_measure(caller, measure, &rule.query, &range, times, bounds);
+                service.series_of_measure(caller, measure, &rule.query, &range, times, PAST_BOUNDS);
             return whole(found.await?);
         }
-        let end = format!(
-            "to_timestamp_millis({from_ms} + ((CAST(timestamp AS BIGINT) - 1 - ({})) / {} + 1) * {width_ms})",
-            range.from_us,
-            width_ms * 1000
-        );
+        let end = bucket_end(from_ms, width_ms);
         let (columns, search) = (
             split(caller, &rule.query.by)?,
             condition(caller, rule.query.search(), &range.variables)?,
@@ -257,7 +271,7 @@ impl Replay {
             "SELECT {end} AS time, {columns}count(*) AS value FROM events WHERE {search}{}",
             grouping(1 + rule.query.by.len())
         );
-        let table = service.framed_table(caller, &sql, range, Layout::Series, bounds);
+        let table = service.framed_table(caller, &sql, range, Layout::Series, PAST_BOUNDS);
         let mut table = table.await?;
         if rule.query.by.is_empty() {
             table.points.entry(Labels::new()).or_default();
@@ -266,6 +280,46 @@ impl Replay {
             (1..points.len()).for_each(|at| points[at].1 += points[at - 1].1);
         }
         whole(table)
+    }
+
+    /// The time of the newest event of each sender in each step.
+    async fn senders(
+        &self,
+        steps: Steps,
+        test: &mut RuleTest,
+    ) -> Result<Option<(Watch, Found)>, Refusal> {
+        let (service, caller) = (&self.evaluator.service, &self.evaluator.caller);
+        let Some(watch) = self.evaluator.watch(&self.rule)? else {
+            return Ok(None);
+        };
+        let earlier = self.rule.window_ms / steps.step_ms + 1;
+        let from_ms = steps.start_ms - earlier * steps.step_ms;
+        let sql = format!(
+            "SELECT {} AS time, {}{NEWEST_MS} FROM events WHERE {}{}",
+            bucket_end(from_ms, steps.step_ms),
+            split(caller, &watch.fields)?,
+            watch.condition,
+            grouping(1 + watch.fields.len())
+        );
+        let range = frame(steps.end_ms, steps.end_ms - from_ms);
+        let table = service.framed_table(caller, &sql, range, Layout::Series, PAST_BOUNDS);
+        let found = whole(table.await?).ok();
+        let warning = "missing data was taken for a recovery; test a shorter range";
+        (test.warnings).extend(found.is_none().then(|| warning.to_owned()));
+        Ok(found.map(|found| (watch, found)))
+    }
+
+    fn activity_in(&self, (watch, all): &(Watch, Found), at_ms: i64) -> Activity {
+        let from_ms = at_ms - self.rule.window_ms;
+        watch.activity(
+            all.series
+                .iter()
+                .filter_map(|Series { labels, points, .. }| {
+                    let (_, newest_ms) =
+                        points[..points.partition_point(|it| it.0 <= at_ms)].last()?;
+                    (*newest_ms > from_ms as f64).then_some((labels, *newest_ms))
+                }),
+        )
     }
 
     fn samples_in(&self, past: &Found, kind: &QueryKind<'_>, at_ms: i64) -> Vec<Sample> {

@@ -23,6 +23,7 @@ const STALL_CHECK: Duration = Duration::from_millis(500);
 pub(super) struct Due {
     pub(super) rule: Arc<Rule>,
     known: Arc<BTreeSet<u64>>,
+    needs_activity: bool,
 }
 
 fn hash(labels: &Labels) -> u64 {
@@ -34,6 +35,7 @@ impl Due {
     pub(super) fn new(rule: &Arc<Rule>, state: &RuleState) -> Self {
         Self {
             rule: Arc::clone(rule),
+            needs_activity: state.needs_activity(),
             known: Arc::new(
                 state
                     .alerts
@@ -140,10 +142,17 @@ async fn results(
 
 async fn result(
     evaluator: Arc<Evaluator>,
-    Due { rule, known }: Due,
+    due: Due,
     counted: Option<Vec<Sample>>,
     to_ms: i64,
 ) -> Result<Matches, Refusal> {
+    let (rule, known) = (due.rule, due.known);
+    let find_activity = || Box::pin(evaluator.activity(&rule, to_ms));
+    // It is first, so that an event between the two queries is not taken for a recovery.
+    let mut activity = match due.needs_activity {
+        true => find_activity().await?,
+        false => None,
+    };
     let (samples, warnings) = match counted {
         Some(samples) => (samples, Vec::new()),
         None => Box::pin(evaluator.samples(&rule, to_ms)).await?,
@@ -154,5 +163,8 @@ async fn result(
     }
     let is_known = |labels: &Labels| known.contains(&hash(labels));
     let matches = request::compute(|| evaluator.matches(&rule, samples, is_known, to_ms))?;
-    Ok(matches.warned(&warnings))
+    if !due.needs_activity && matches.needs_activity() {
+        activity = find_activity().await?;
+    }
+    Ok(matches.warned(&warnings).with_activity(activity))
 }

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
-use watershed_alerts::{Alert, EVENT_NAME, Erased, RuleState, SERIES_NAME, Transition};
+use watershed_alerts::{Alert, EVENT_NAME, Erased, Phase, RuleState, SERIES_NAME, Transition};
 use watershed_documents::rfc3339;
 use watershed_panels::Labels;
 use watershed_promql::{NAME, STALE_BITS};
@@ -63,7 +63,8 @@ pub(super) fn event(tenant: &str, group: &str, change: &Transition) -> Value {
     };
     event["attributes"]["alert"] = alert_id(group, &change.rule_key, alert).into();
     // It may be stored after a deletion that the state does not know of yet.
-    if change.is_end() && (is_of_person(alert) || alert.erased != Erased::No) {
+    let has_no_match = change.is_end() || change.phase == Phase::NoData;
+    if has_no_match && (is_of_person(alert) || alert.erased != Erased::No) {
         return event;
     }
     let mut alert = alert.clone();

@@ -84,7 +84,15 @@ fn burst(start_ms: i64, cycle: i64) -> Vec<Value> {
             json!({ "timestamp": at, "id": format!("{cycle}-{number}") }),
         )
     };
-    events.into_iter().zip(0..).map(stamp).collect()
+    // The tenant goes on, so its errors have ended and not its data.
+    let later = time(start_ms + cycle * CYCLE_MS + 2000);
+    let later = json!({ "event_type": "track", "event_name": "Later", "timestamp": later, "id": cycle.to_string() });
+    events
+        .into_iter()
+        .zip(0..)
+        .map(stamp)
+        .chain([later])
+        .collect()
 }
 
 fn line(change: &Transition, cycle_ms: i64) -> String {

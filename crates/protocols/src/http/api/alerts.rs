@@ -4,14 +4,15 @@ use axum::extract::State;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_schema::proto::{
-    ApplyRulesRequest, ApplyRulesResponse, ListRulesResponse, TestRulesRequest, TestRulesResponse,
+    ApplyRulesRequest, ApplyRulesResponse, DismissAlertsRequest, DismissAlertsResponse,
+    ListRulesResponse, TestRulesRequest, TestRulesResponse,
 };
 use watershed_service::{Refusal, RuleFile, Silence};
 
 use super::objects::{self, Kind, Stored};
 use crate::http::answer::Json;
 use crate::http::openapi::{Route, get, post, tagged};
-use crate::http::typed::{ApiError, Document, InQuery};
+use crate::http::typed::{ApiError, Document, InQuery, JsonBody};
 use crate::http::{Authenticated, Context};
 
 const EXAMPLE: &str = r#"{"groups": [{"name": "checkout", "interval": "1m", "rules": [
@@ -34,6 +35,10 @@ pub(super) fn routes() -> Vec<Route> {
         post("/v1/rules/{name}/delete", objects::delete::<RuleFile>)
             .named("deleteRuleGroup", "Delete a group of rules")
             .about("Its alerts are resolved."),
+        post("/v1/alerts/dismiss", dismiss)
+            .named("dismissAlerts", "End alerts that have no data")
+            .about("Those with all of the labels end, and their destinations learn of that.")
+            .example_body(r#"{"labels": {"service_name": "checkout"}}"#),
         get("/v1/silences", silences).named("listSilences", "List silences"),
         post("/v1/silences/{name}", objects::put::<Silence>)
             .named("putSilence", "Create or replace a silence")
@@ -101,6 +106,14 @@ async fn test(
         ..range
     };
     Ok(Json(Box::pin(service.test_rules(&caller, request)).await?))
+}
+
+async fn dismiss(
+    State(Context { service, .. }): State<Context>,
+    caller: Authenticated,
+    body: JsonBody<DismissAlertsRequest>,
+) -> Result<Json<DismissAlertsResponse>, ApiError> {
+    Ok(Json(service.dismiss_alerts(&caller, body.parse()?).await?))
 }
 
 async fn silences(
