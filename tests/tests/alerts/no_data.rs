@@ -1,6 +1,7 @@
 //! An alert whose data stops is not resolved, and one whose service recovers is.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use watershed_schema::proto::TestRulesRequest;
@@ -146,7 +147,15 @@ async fn end_of_the_data_is_no_recovery_for_any_kind_of_rule() {
     let start_ms = now_ms() / 1000 * 1000 + 10_000;
     send_requests(&node, start_ms).await;
     let end_ms = start_ms + END_S * 1000;
-    until("the last request", async || now_ms() > end_ms).await;
+    // A busy machine falls behind, so each step has a deadline of its own.
+    for at_ms in (start_ms..=end_ms).step_by(2000) {
+        until("the rules go on", async || {
+            tokio::time::sleep(Duration::from_millis(250)).await;
+            let groups = node.client.alerts().list().await.unwrap().groups;
+            (groups[0].rules.iter()).all(|rule| rule.evaluated_at_ms >= at_ms)
+        })
+        .await;
+    }
     let mut all = Vec::new();
     until("each rule has seen the return", async || {
         all = transitions(&node.client).await;
@@ -179,7 +188,7 @@ async fn end_of_the_data_is_no_recovery_for_any_kind_of_rule() {
     );
     assert_eq!(announced(&receiver, "ended").await["status"], "resolved");
     // `Quiet` still matches it, for an hour.
-    let dismissed_ms = now_ms();
+    let dismissed_ms = node.rule("Quiet", |_| true).await.evaluated_at_ms;
     node.rule("Quiet", |rule| rule.evaluated_at_ms > dismissed_ms + 1000)
         .await;
     assert_eq!(node.client.alerts().dismiss(off).await.unwrap(), 0);
