@@ -1,7 +1,6 @@
 //! An alert whose data stops is not resolved, and one whose service recovers is.
 
 use std::ops::Range;
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use watershed_schema::proto::TestRulesRequest;
@@ -150,7 +149,6 @@ async fn end_of_the_data_is_no_recovery_for_any_kind_of_rule() {
     // A busy machine falls behind, so each step has a deadline of its own.
     for at_ms in (start_ms..=end_ms).step_by(2000) {
         until("the rules go on", async || {
-            tokio::time::sleep(Duration::from_millis(250)).await;
             let groups = node.client.alerts().list().await.unwrap().groups;
             (groups[0].rules.iter()).all(|rule| rule.evaluated_at_ms >= at_ms)
         })
