@@ -80,7 +80,12 @@ impl Lake {
     /// When the catalog or the storage fails, or the files cannot be listed.
     #[boxed]
     pub async fn scrub(&self) -> Result<Option<u64>, LakeError> {
-        let mut total = None;
+        // A catalog server may charge for each request.
+        let (any, mut total) = (crate::Freshness::default(), None);
+        let (shared, _) = self.shared.pin_recent(&any, Duration::MAX).await?;
+        if !self.has_local_catalog() && local_path(shared.table.metadata().location()).is_none() {
+            return Ok(None);
+        }
         for table in self.pin_all().await? {
             let metadata = table.table.metadata();
             if local_path(metadata.location()).is_none() {

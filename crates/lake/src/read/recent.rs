@@ -29,7 +29,7 @@ impl Freshness {
 
 impl EventTable {
     /// Also returns a time at which the catalog already had that snapshot.
-    pub(super) async fn pin_recent(
+    pub(crate) async fn pin_recent(
         &self,
         wanted: &Freshness,
         age_max: Duration,
