@@ -111,9 +111,9 @@ pub fn flip(file: &Path, at: usize) {
 /// When a file cannot be written.
 #[must_use]
 pub fn flip_text(database: &Path, text: &str) -> bool {
-    // Both first: the node may replace them after the first bit.
+    // Both first: the node may replace them after the first bit. A checkpoint copies from the first to the second.
     let open = |path: PathBuf| File::options().read(true).write(true).open(path);
-    let files = [database.to_owned(), wal(database)].map(open);
+    let files = [wal(database), database.to_owned()].map(open);
     let mut is_found = false;
     for mut file in files.into_iter().flatten() {
         let mut bytes = Vec::new();

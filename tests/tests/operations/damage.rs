@@ -170,13 +170,20 @@ async fn leader_that_meets_damage_while_it_feeds_a_follower_heals() {
     let requests = fill(&fleet.nodes[first].client().await).await;
     let (first, _) = leader(&fleet, third).await;
     damage_request(&fleet.nodes[first], 1).await;
+    // SQLite keeps the sound pages that earlier attempts to feed the follower have read, until a write.
+    let (client, last) = (fleet.nodes[third].client().await, requests..requests + 1);
+    tokio::select! {
+        () = damage::send(&client, last.clone()) => {}
+        () = until_readyz(&fleet.nodes[first], "is damaged") => {}
+    }
     fleet.nodes[lagging].start();
     fleet.nodes[lagging].probed().await;
     let (node, other) = (&fleet.nodes[first], &fleet.nodes[lagging]);
     assert_healed(node, other, "shard-0.db is damaged").await;
+    damage::send(&client, last).await;
     for node in &fleet.nodes {
         node.probed().await;
-        assert_stored(node, requests).await;
+        assert_stored(node, requests + 1).await;
     }
 }
 
