@@ -129,7 +129,8 @@ def main(binary: str, rules: int, kinds: list[str]) -> None:
             sender.start()
             if not caught_up.wait(WINDOW_S):
                 raise SystemExit("the node does not keep up with the load")
-            time.sleep(15)
+            # Rules count the backlog at its arrival, so it must leave their window.
+            time.sleep(WINDOW_S - INTERVAL_S)
             idle_cores, _ = one_interval(node)
             report = {kind: cost(node, MIXES[kind], rules, idle_cores) for kind in kinds}
             timing = {"interval_s": DELAY_INTERVAL_S, "delays_s": delays(node)}

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod arrival;
 mod destinations;
 mod erasure;
 mod evaluation;
@@ -9,6 +10,7 @@ mod formats;
 mod limits;
 mod long;
 mod management;
+mod messages;
 mod no_data;
 pub(crate) mod node;
 mod outage;

@@ -108,6 +108,9 @@ pub struct RuleText {
     /// With `absent` and `by`, the time in which a value must have had events; `1h` by default.
     #[serde(skip_serializing_if = "is_default")]
     pub lookback: Option<Span>,
+    /// The number of events whose text each notification quotes, at most 5.
+    #[serde(skip_serializing_if = "is_default")]
+    pub samples: usize,
     /// The time for which the condition must hold before the alert fires.
     #[serde(rename = "for", skip_serializing_if = "is_default")]
     pub hold: Span,

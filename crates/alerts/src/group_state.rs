@@ -92,7 +92,9 @@ impl GroupState {
         if bytes.is_empty() {
             return Ok(Self::default());
         }
-        Ok(serde_json::from_slice(&zstd::decode_all(bytes)?)?)
+        let mut state: Self = serde_json::from_slice(&zstd::decode_all(bytes)?)?;
+        state.outbox.iter_mut().for_each(Transition::refine);
+        Ok(state)
     }
 
     /// Gives up texts, and then alerts, until its memory is within a limit.
@@ -114,6 +116,7 @@ impl GroupState {
             for alert in self.alerts_mut() {
                 (alert.annotations.values_mut()).for_each(|text| cut(text, bytes_max));
                 alert.events.retain(|_| alert.labels.len() == 1);
+                alert.lines.clear();
             }
             (self.rules.values_mut()).for_each(|rule| cut(&mut rule.error, bytes_max));
             return true;

@@ -13,6 +13,7 @@ mod no_data;
 mod notification;
 mod rule;
 mod state;
+mod summary;
 mod template;
 #[cfg(test)]
 mod tests;
@@ -21,7 +22,7 @@ pub use activity::{Activity, Origin, key_of};
 pub use file::{ErrorChange, Group, RuleFile, RuleText};
 pub use group_state::{GroupState, Problem};
 pub use matches::{Matches, RuleError, Sample};
-pub use notification::{Notification, Route, Silence, Silences};
+pub use notification::{Joining, Notification, Route, Silence, Silences, WAIT_MS_MAX};
 pub use rule::{LABEL_BYTES_MAX, Rule, Source};
 pub use state::{Alert, EVENT_NAME, Erased, Phase, RuleState, SERIES_NAME, Transition};
 pub use template::Environment;

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
+use watershed_documents::rfc3339;
 use watershed_panels::{Labels, Measure};
 use watershed_promql::NAME;
 
@@ -14,6 +15,7 @@ use crate::template::{Environment, Failure, Renderer, Template};
 use crate::{bytes_of, cut};
 
 const NOTE_BYTES_MAX: usize = 1 << 10;
+const LINE_BYTES_MAX: usize = 300;
 /// Larger labels are left out of the link to an alert's events.
 const SEARCHED_BYTES_MAX: usize = 4 << 10;
 /// An alert with a longer label comes after all others when not all fit.
@@ -30,6 +32,20 @@ pub struct Sample {
     pub notes: Labels,
     /// Without one, its alert ends when it no longer matches.
     pub origin: Option<Origin>,
+    /// The time of its first event, if that may be before the window.
+    pub first_ms: Option<i64>,
+    pub lines: Vec<String>,
+    /// Whether it only continues an alert, and begins none.
+    pub is_sequel: bool,
+}
+
+impl Sample {
+    /// Adds the text of one of its events, as one line.
+    pub fn add_line(&mut self, at_ms: i64, text: &str) {
+        let mut line = format!("{} {}", rfc3339(at_ms), text.replace(char::is_control, " "));
+        cut(&mut line, LINE_BYTES_MAX);
+        self.lines.push(line);
+    }
 }
 
 /// The reason why an evaluation has no result.
@@ -75,6 +91,21 @@ impl Matches {
     #[must_use]
     pub fn with_activity(self, activity: Option<Activity>) -> Self {
         Self { activity, ..self }
+    }
+
+    /// The samples of all alerts.
+    pub fn all_mut(&mut self) -> &mut [Sample] {
+        &mut self.found
+    }
+
+    /// Those of the alerts that would begin.
+    pub fn new_mut(&mut self) -> &mut [Sample] {
+        &mut self.found[self.known..]
+    }
+
+    /// Lets no alert begin.
+    pub fn drop_new(&mut self) {
+        self.found.truncate(self.known);
     }
 
     /// Adds the warnings of the rule's query.
@@ -235,7 +266,9 @@ impl Rule {
                     "several series have the same labels after those of the rule are applied";
                 return Err(RuleError::of(reason.to_owned()));
             }
-            found.entry(labels).or_insert((own, is_cut, sample));
+            if !sample.is_sequel || is_known(&labels) {
+                found.entry(labels).or_insert((own, is_cut, sample));
+            }
         }
         if (1..found.len()).contains(&self.limit) {
             let reason = format!("more than {} alerts, which is the limit", self.limit);
@@ -262,16 +295,8 @@ impl Rule {
             Texts::new(self.text.annotations.iter(), environment),
         );
         for ((is_new, _), own, searched, mut sample) in found.into_iter().take(ALERTS_MAX) {
-            if let Some(measure) = self.query.measure {
-                let of = Some(self.query.search()).filter(|search| !search.is_empty());
-                let of = of.map_or_else(String::new, |search| format!(" of {search:.200}"));
-                let summary = format!(
-                    "The {}{of} is {}",
-                    measure.title(),
-                    self.reading(sample.value)
-                );
-                sample.notes.insert("summary".to_owned(), summary);
-            }
+            let summary = self.summary(&own, sample.value);
+            (sample.notes).extend(summary.map(|text| ("summary".to_owned(), text)));
             (sample.notes.values_mut()).for_each(|note| cut(note, NOTE_BYTES_MAX));
             sample.notes.extend(notes.render(&own, sample.value)?);
             if let (Ok(kind), "") = (&kind, &*sample.events) {

@@ -1,5 +1,7 @@
 //! The notifications that are due, and the silences that hold them back.
 
+use std::borrow::Cow;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_documents::{Invalid, at_most, invalid};
@@ -8,12 +10,27 @@ use watershed_promql::{Matcher, Selectors};
 
 use crate::state::{Alert, Erased, Phase, RuleState};
 
+/// The longest time for which a notification waits for further alerts.
+pub const WAIT_MS_MAX: i64 = 60_000;
+
+/// The alerts that a destination gets in one message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Joining {
+    /// It joins them itself, so none waits.
+    Itself,
+    /// Those of one rule, as programs expect.
+    OfRule,
+    /// Those of a group of rules, for people.
+    OfGroup,
+}
+
 /// A destination, as far as the timing of notifications is concerned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Route {
     pub name: String,
     /// Firing alerts are sent again after this time.
     pub repeat_ms: i64,
+    pub joining: Joining,
 }
 
 /// Holds back the notifications of some alerts for a time.
@@ -112,6 +129,20 @@ pub struct Notification {
     pub alerts: Vec<Alert>,
     /// The same for each attempt, also on another node.
     pub key: u64,
+    /// The times of the changes that the route does not know of.
+    pub news_ms: Vec<i64>,
+}
+
+impl Notification {
+    /// Those of several rules as one.
+    pub fn joined<'a>(all: impl Iterator<Item = &'a Self> + Clone) -> Self {
+        Self {
+            rule: Vec::from_iter(all.clone().map(|one| one.rule.as_str())).join(", "),
+            alerts: all.clone().flat_map(|one| one.alerts.clone()).collect(),
+            key: all.fold(0, |key: u64, one| key.rotate_left(1) ^ one.key),
+            news_ms: Vec::new(),
+        }
+    }
 }
 
 impl Alert {
@@ -131,13 +162,16 @@ impl RuleState {
     #[must_use]
     pub fn due(&self, route: &Route, silences: &Silences, now_ms: i64) -> Option<Notification> {
         let all = self.resolved.iter().chain(&self.alerts);
-        let alerts = Vec::from_iter(all.filter(|alert| alert.concerns(route, silences, now_ms)));
+        let alerts = all.filter(|alert| alert.concerns(route, silences, now_ms));
+        let alerts = Vec::from_iter(alerts.map(|alert| self.to_announce(alert, route)));
         let sent_ms = self.sent_ms.get(&route.name).copied().unwrap_or_default();
-        let is_news = |alert: &&Alert| {
+        let is_news = |alert: &&Cow<'_, Alert>| {
             alert.announced.get(&route.name) != Some(&alert.phase())
                 || alert.announced_no_data.contains(&route.name) != alert.no_data_ms.is_some()
         };
-        if alerts.is_empty() || !alerts.iter().any(is_news) && now_ms - sent_ms < route.repeat_ms {
+        let news = alerts.iter().filter(is_news);
+        let news_ms = Vec::from_iter(news.filter_map(|alert| alert.resolved_ms.or(alert.fired_ms)));
+        if alerts.is_empty() || news_ms.is_empty() && now_ms - sent_ms < route.repeat_ms {
             return None;
         }
         let content = Vec::from_iter(
@@ -148,9 +182,27 @@ impl RuleState {
         let identity = serde_json::json!([route.name, sent_ms, content]).to_string();
         Some(Notification {
             rule: self.name.clone(),
-            alerts: alerts.into_iter().cloned().collect(),
+            alerts: alerts.into_iter().map(Cow::into_owned).collect(),
             key: xxhash_rust::xxh3::xxh3_64(identity.as_bytes()),
+            news_ms,
         })
+    }
+
+    /// An alert that has ended while its notification waited for others is first announced as firing.
+    fn to_announce<'a>(&self, alert: &'a Alert, route: &Route) -> Cow<'a, Alert> {
+        let length_ms = alert
+            .resolved_ms
+            .zip(alert.fired_ms)
+            .map(|(to, from)| to - from);
+        let has_waited = route.joining != Joining::Itself
+            && length_ms.is_some_and(|ms| ms <= WAIT_MS_MAX)
+            && !alert.announced.contains_key(&route.name)
+            && !self.undelivered.contains_key(&route.name);
+        let mut alert = Cow::Borrowed(alert);
+        if has_waited {
+            alert.to_mut().resolved_ms = None;
+        }
+        alert
     }
 
     /// Records that a route has taken a notification. Alerts may have changed since it was made.

@@ -22,6 +22,7 @@ const LOOKBACK_DEFAULT: Span = Span(3_600_000);
 const GROUP_LABELS_BYTES_MAX: usize = 16 << 10;
 const NOTIFY_BYTES_MAX: usize = 1 << 10;
 const WARNINGS_MAX: usize = 4;
+const SAMPLES_MAX: usize = 5;
 
 /// The parts of a group that its rules share.
 pub(crate) struct Inherited {
@@ -69,7 +70,7 @@ pub struct Rule {
     pub query: Query,
     pub source: Source,
     pub window_ms: i64,
-    pub(crate) offset_ms: i64,
+    pub offset_ms: i64,
     pub notify: Vec<String>,
     /// Parts of the rule that have no effect.
     pub warnings: Vec<String>,
@@ -124,6 +125,7 @@ impl RuleText {
 
     fn check_conditions(&self, source: Source, window: Span) -> Result<(), Invalid> {
         let has_threshold = self.above.is_some() || self.below.is_some();
+        let has_events = self.search.is_some() || self.measure.is_some() || self.errors.is_some();
         let is_plain = Self {
             record: self.record.clone(),
             expr: self.expr.clone(),
@@ -139,6 +141,12 @@ impl RuleText {
             }
             _ if window.0 < 1_000 => invalid(format!("window: {window} is less than 1s")),
             _ if self.absent && has_threshold => invalid("absent: does not go with above or below"),
+            _ if self.samples > SAMPLES_MAX => {
+                invalid(format!("samples: is {}, limit {SAMPLES_MAX}", self.samples))
+            }
+            _ if self.samples > 0 && (self.absent || !has_events) => {
+                invalid("samples: goes only with search, measure or errors, and not with absent")
+            }
             Source::Silent(lookback) if lookback <= window.0 => invalid(format!(
                 "lookback: {} must be longer than the window of {window}",
                 Span(lookback)
@@ -262,6 +270,24 @@ impl Rule {
             (None, Some(bound)) => format!("{}, below {}", shown(value), shown(bound)),
             (None, None) => String::new(),
         }
+    }
+
+    /// Whether it fires for a lack of events.
+    #[must_use]
+    pub fn is_of_lack(&self) -> bool {
+        let is_below = self.below.is_some() && self.above.is_none();
+        self.query.promql.is_empty() && (self.text.absent || is_below)
+    }
+
+    /// Whether it can have more than one alert.
+    #[must_use]
+    pub fn has_several(&self) -> bool {
+        let is_split = !self.query.by.is_empty() || self.source != Source::Totals;
+        is_split
+            || !matches!(
+                self.query.kind(),
+                Ok(QueryKind::Search | QueryKind::Measure(_))
+            )
     }
 
     /// Whether the results are stored as a metric.

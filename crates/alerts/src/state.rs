@@ -51,10 +51,11 @@ pub enum Phase {
     Recovered,
     /// Evaluations or notifications were given up.
     Skipped,
-    /// A firing alert lost its data. It goes on firing.
-    #[serde(rename = "no_data")]
+    /// A firing alert lost its data. It goes on firing, and is stored so, because 0.1.4 knows no other phase.
+    #[serde(rename(serialize = "firing"))]
     NoData,
     /// It has data again, and still matches.
+    #[serde(rename(serialize = "firing"))]
     Resumed,
 }
 
@@ -89,7 +90,10 @@ pub struct Alert {
     pub reading: String,
     /// The search for its events.
     pub events: String,
-    /// The start of its first window, and the group's `query_offset`.
+    /// The texts of some of them. No transition has these, because no deletion would find them there.
+    #[serde(skip_serializing_if = "is_default")]
+    pub lines: Vec<String>,
+    /// The start of its first window or the time of an earlier late event, and the group's `query_offset`.
     pub events_from_ms: i64,
     pub offset_ms: i64,
     pub active_ms: i64,
@@ -153,8 +157,16 @@ impl Alert {
         fingerprint.filter(|_| self.labels.contains_key("change"))
     }
 
-    /// Removes the annotations that a rule for errors takes from an exception.
+    /// Its annotations, and its sample lines as the annotation `samples`.
+    #[must_use]
+    pub fn annotations_with_lines(&self) -> Labels {
+        let lines = (!self.lines.is_empty()).then(|| ("samples".to_owned(), self.lines.join("\n")));
+        lines.into_iter().chain(self.annotations.clone()).collect()
+    }
+
+    /// Removes its sample lines, and the annotations that a rule for errors takes from an exception.
     pub fn drop_quotes(&mut self) {
+        self.lines.clear();
         if self.error_group().is_some() {
             (self.annotations).retain(|name, _| !matches!(name.as_str(), "summary" | "services"));
         }
@@ -166,6 +178,7 @@ impl Alert {
             + bytes_of(&self.annotations)
             + self.events.len()
             + self.reading.len()
+            + self.lines.iter().map(String::len).sum::<usize>()
     }
 
     /// Pending, firing or resolved.
@@ -191,6 +204,19 @@ pub struct Transition {
 }
 
 impl Transition {
+    /// Restores the phases that are stored as firing.
+    pub(crate) fn refine(&mut self) {
+        match (self.phase, &self.alert) {
+            (Phase::Firing, Some(alert)) if alert.no_data_ms.is_some() => {
+                self.phase = Phase::NoData;
+            }
+            (Phase::Firing, Some(alert)) if alert.fired_ms != Some(self.at_ms) => {
+                self.phase = Phase::Resumed;
+            }
+            _ => {}
+        }
+    }
+
     /// Whether it ends an alert.
     #[must_use]
     pub fn is_end(&self) -> bool {
@@ -347,10 +373,11 @@ impl RuleState {
         let known = std::mem::take(&mut self.alerts).into_iter();
         let mut all = Vec::from_iter(known.map(|alert| (found.remove(&alert.labels), alert)));
         for (labels, sample) in found {
+            let from_ms = at_ms - rule.offset_ms - rule.window_ms;
             let alert = Alert {
                 labels,
                 active_ms: at_ms,
-                events_from_ms: at_ms - rule.offset_ms - rule.window_ms,
+                events_from_ms: sample.first_ms.map_or(from_ms, |ms| from_ms.min(ms - 1)),
                 offset_ms: rule.offset_ms,
                 ..Alert::default()
             };
@@ -370,6 +397,7 @@ impl RuleState {
             (alert.value, alert.missing_ms) = (sample.value.to_bits(), None);
             (alert.reading, alert.erased) = (rule.reading(sample.value), Erased::No);
             (alert.annotations, alert.events) = (sample.notes, sample.events);
+            alert.lines = sample.lines;
             if alert.no_data_ms.take().is_some() {
                 changes.push(self.change(Phase::Resumed, at_ms, &alert));
             } else if alert.fired_ms.is_none() && at_ms - alert.active_ms >= rule.text.hold.0 {

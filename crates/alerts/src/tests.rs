@@ -1,5 +1,7 @@
 //! Tests of files, templates, states and notifications. `tests/tests/alerts` compares with promtool.
 
+mod messages;
+
 use std::rc::Rc;
 
 use watershed_panels::Labels;
@@ -7,8 +9,8 @@ use watershed_schema::DeletedRows;
 
 use crate::template::{Failure, Renderer, Template};
 use crate::{
-    Environment, Erased, Group, GroupState, Matches, Phase, Route, Rule, RuleError, RuleFile,
-    RuleState, Sample, Silences,
+    Environment, Erased, Group, GroupState, Matches, Phase, Rule, RuleError, RuleFile, RuleState,
+    Sample,
 };
 
 const FILE: &str = r#"
@@ -97,6 +99,29 @@ fn thresholds_have_the_unit_of_their_values() {
         let found = rule(&format!("alert: A, {text}")).unwrap_err();
         assert!(found.contains(mistake), "{found}");
     }
+}
+
+#[test]
+fn transitions_of_missing_data_are_stored_in_phases_that_releases_know() {
+    let (rule, mut state) = (RuleState::default(), GroupState::default());
+    let phases = [
+        (Phase::Firing, 1, None),
+        (Phase::NoData, 2, Some(1)),
+        (Phase::Resumed, 3, None),
+    ];
+    state
+        .outbox
+        .extend(phases.map(|(phase, at_ms, no_data_ms)| {
+            let alert = crate::Alert {
+                fired_ms: Some(1),
+                no_data_ms,
+                ..crate::Alert::default()
+            };
+            rule.change(phase, at_ms, &alert)
+        }));
+    let json = serde_json::to_string(&state).unwrap();
+    assert_eq!(json.matches(r#""phase":"firing""#).count(), 3);
+    assert_eq!(GroupState::decode(&state.clone().encode(3)).unwrap(), state);
 }
 
 /// Each query has two series.
@@ -323,42 +348,6 @@ fn state_that_is_stored_after_each_step_has_the_same_transitions() {
         phases.extend(changes.iter().map(|change| change.phase));
     }
     assert_eq!(phases.len(), 6);
-}
-
-#[test]
-fn notifications_are_grouped_repeated_silenced_and_resolved() {
-    let rule = rule("alert: A, expr: up").unwrap();
-    let route = Route {
-        name: "ops".to_owned(),
-        repeat_ms: 100,
-    };
-    let silence = br#"{"matchers": "{job=~\"b|c\"}", "starts_at_ms": 200, "ends_at_ms": 400}"#;
-    let (silences, mut state) = (
-        Silences::read([&silence[..]].into_iter(), 0),
-        RuleState::new(&rule, 0),
-    );
-    let mut send = |now, jobs: &[&str]| {
-        state.step(&rule, now, matches(&rule, &state, jobs));
-        let due = state.due(&route, &silences, now);
-        assert_eq!(
-            due,
-            state.due(&route, &silences, now + 1),
-            "a retry is the same"
-        );
-        due.iter()
-            .for_each(|sent| state.delivered("ops", sent, now));
-        state.forget(std::slice::from_ref(&route), &silences, now);
-        let alerts = due.into_iter().flat_map(|sent| sent.alerts);
-        Vec::from_iter(alerts.map(|one| format!("{} {}", one.labels["job"], one.phase().as_str())))
-    };
-    assert_eq!(send(10, &["a", "b"]), ["a firing", "b firing"]);
-    assert!(send(20, &["a", "b"]).is_empty());
-    assert_eq!(send(110, &["a", "b"]), ["a firing", "b firing"]);
-    assert_eq!(send(210, &["a", "b", "c"]), ["a firing"]);
-    assert_eq!(send(220, &["c"]), ["a resolved", "b resolved"]);
-    assert!(send(390, &["c"]).is_empty());
-    assert_eq!(send(400, &["c"]), ["c firing"]);
-    assert_eq!(state.retire(410)[0].phase, Phase::Resolved);
 }
 
 #[test]

@@ -22,6 +22,7 @@ pub(crate) mod pattern;
 pub mod percentile;
 pub mod postgres;
 mod power;
+pub mod seen;
 mod single;
 pub mod spans;
 pub(crate) mod time_bucket;
@@ -98,6 +99,8 @@ static SCALARS: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
         &URL_HOST,
         &URL_PARAMETER,
         &URL_ROUTE,
+        &seen::IS_SEEN,
+        &seen::SEEN_AT,
         &spans::IS_REQUEST,
         &SPAN_KIND,
         &SPAN_WEIGHT,

@@ -116,6 +116,8 @@ pub struct HotRequest {
     pub from_us: Option<i64>,
     /// Only before, microseconds.
     pub to_us: Option<i64>,
+    /// Only those that rules see at or after this time, microseconds.
+    pub seen_from_us: Option<i64>,
     /// Event types as a bit mask; 0 = all.
     pub event_types: u32,
     /// Hashes of trace or session ids, any of; empty = all.
@@ -136,6 +138,7 @@ impl HotRequest {
             to_seq_exclusive,
             from_us: None,
             to_us: None,
+            seen_from_us: None,
             event_types: 0,
             keys: Vec::new(),
             names: Vec::new(),

@@ -16,6 +16,8 @@ pub struct ScanRequest {
     pub min_ts_us: Option<i64>,
     /// Only at or before this time, microseconds.
     pub max_ts_us: Option<i64>,
+    /// Only those that rules see at or after this time, microseconds.
+    pub min_seen_us: Option<i64>,
     /// Only these event types (bit mask); 0 = all.
     pub types: u32,
     /// Only with one of these trace or session hashes; empty = all.
@@ -38,6 +40,7 @@ impl ScanRequest {
             tenant: None,
             min_ts_us: None,
             max_ts_us: None,
+            min_seen_us: None,
             types: 0,
             keys: Vec::new(),
             names: Vec::new(),
@@ -56,7 +59,10 @@ impl ScanRequest {
         let types = self.types == 0 || self.types & header.event_types != 0;
         let late_enough = self
             .min_ts_us
-            .is_none_or(|min| header.max_timestamp_us >= min);
+            .is_none_or(|min| header.max_timestamp_us >= min)
+            && header
+                .max_seen_us
+                .is_none_or(|us| Some(us) >= self.min_seen_us);
         let early_enough = self
             .max_ts_us
             .is_none_or(|max| header.min_timestamp_us <= max);

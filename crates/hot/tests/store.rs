@@ -412,6 +412,7 @@ fn request() -> impl Strategy<Value = ScanRequest> {
                 tenant: tenant.map(|tenant| TenantId::new(tenant).unwrap()),
                 min_ts_us: min,
                 max_ts_us: max,
+                min_seen_us: None,
                 types,
                 keys: key.into_iter().map(key_hash).collect(),
                 names: name.into_iter().map(name_hash).collect(),

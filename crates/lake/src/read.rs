@@ -40,6 +40,8 @@ pub struct FileFilter {
     pub from_us: Option<i64>,
     /// End in microseconds since the epoch, exclusive.
     pub to_us: Option<i64>,
+    /// First microsecond at which rules see an event, inclusive.
+    pub seen_from_us: Option<i64>,
     /// Event types.
     pub event_types: Vec<String>,
     /// Columns that must have a value.

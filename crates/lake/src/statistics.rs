@@ -17,7 +17,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::ops::Bound;
 
 use iceberg::spec::{DataFile, Datum, PrimitiveLiteral};
-use watershed_schema::{Column, Kind};
+use watershed_schema::{Column, Kind, seen};
 
 use crate::schema::id;
 
@@ -40,6 +40,7 @@ const TEXTS: [Column; 7] = [
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct FileStatistics {
     numbers: [Option<(i64, i64)>; NUMBERS.len()],
+    max_seen_us: Option<i64>,
     texts: [TextBounds; TEXTS.len()],
     /// In the order of the column ids, which start at 1.
     nulls: Vec<Nulls>,
@@ -90,7 +91,14 @@ impl FileStatistics {
                 upper: text(upper, column),
             })
         };
+        let is_imported = nulls(&Column::WorkflowId) == Nulls::None
+            && !needs_repair(file)
+            && [lower, upper].iter().all(|bounds| {
+                text(bounds, Column::WorkflowId).is_some_and(|id| seen::is_import(&id))
+            });
+        let newest = number(upper, Column::Timestamp).zip(number(upper, Column::IngestedAt));
         Self {
+            max_seen_us: newest.map(|(own, arrived)| seen::at_us(own, Some(arrived), is_imported)),
             numbers: NUMBERS.map(|column| number(lower, column).zip(number(upper, column))),
             texts,
             nulls: Column::ALL.iter().map(nulls).collect(),
@@ -108,6 +116,12 @@ impl FileStatistics {
     #[must_use]
     pub fn times_us(&self) -> Option<(i64, i64)> {
         (self.range(Column::Timestamp)).filter(|_| self.nulls(Column::Timestamp) == Nulls::None)
+    }
+
+    /// A time after which rules see none of its events for the first time.
+    #[must_use]
+    pub fn max_seen_us(&self) -> i64 {
+        self.max_seen_us.unwrap_or(i64::MAX)
     }
 
     /// Inclusive bounds of a string column.
@@ -162,16 +176,16 @@ impl FileStatistics {
     }
 }
 
-/// Decodes a bound of a column whose bounds are kept.
+/// Decodes a bound of a column whose bounds are kept, or give [`FileStatistics::max_seen_us`].
 pub(crate) fn kept_bound(field_id: i32, bytes: &[u8]) -> Option<Datum> {
     let column = Column::from_id(field_id.try_into().ok()?)?;
-    if TEXTS.contains(&column) {
+    if TEXTS.contains(&column) || column == Column::WorkflowId {
         return str::from_utf8(bytes).ok().map(Datum::string);
     }
     let short = || bytes.try_into().ok().map(i32::from_le_bytes).map(i64::from);
     let number = bytes.try_into().ok().map(i64::from_le_bytes).or_else(short);
     number
-        .filter(|_| NUMBERS.contains(&column))
+        .filter(|_| NUMBERS.contains(&column) || column == Column::IngestedAt)
         .map(Datum::long)
 }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use url::Url;
-use watershed_alerts::{Notification, Route};
+use watershed_alerts::{Joining, Notification, Route};
 
 pub use mail::{Mailer, check_address};
 use message::Message;
@@ -148,6 +148,11 @@ impl Notifier {
         let route = |(name, one): (&String, &Destination)| Route {
             name: name.clone(),
             repeat_ms: one.repeat_ms,
+            joining: match one.target {
+                Target::Alertmanager(_) => Joining::Itself,
+                Target::Webhook(_) => Joining::OfRule,
+                Target::Slack(_) | Target::Email(_) => Joining::OfGroup,
+            },
         };
         used.map(route).collect()
     }

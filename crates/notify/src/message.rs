@@ -12,6 +12,7 @@ const TENANT_LABEL: &str = "watershed_tenant";
 /// Discord takes Slack's format, with up to 2 000 characters. The parts of one alert always fit.
 const SLACK_BYTES_MAX: usize = 2_000;
 const SLACK_ALERTS_MAX: usize = 10;
+const SLACK_LINES_MAX: usize = 5;
 const SLACK_TEXT_BYTES_MAX: usize = 500;
 const SLACK_LINK_BYTES_MAX: usize = 700;
 const MAIL_BYTES_MAX: usize = 1 << 20;
@@ -60,8 +61,15 @@ fn pairs(labels: &Labels) -> impl Iterator<Item = String> {
 }
 
 fn annotations(alert: &Alert) -> Labels {
-    let own = alert.annotations.clone().into_iter();
+    let own = alert.annotations_with_lines().into_iter();
     own.chain(alert.caveat()).collect()
+}
+
+/// The annotations in a chat: first the summary, which needs no name.
+fn notes(alert: &Alert) -> impl Iterator<Item = String> {
+    let others = (alert.annotations.iter()).filter(|(name, _)| *name != "summary");
+    let summary = alert.annotations.get("summary").cloned().into_iter();
+    summary.chain(others.map(|(name, value)| format!("{name}: {value}")))
 }
 
 impl Message<'_> {
@@ -79,6 +87,13 @@ impl Message<'_> {
         alerts
             .filter(|alert| alert.phase() == Phase::Firing)
             .count()
+    }
+
+    /// The name of an alert's rule, if the message is of several.
+    fn rule_of(&self, alert: &Alert) -> Option<String> {
+        let name = alert.labels.get("alertname");
+        name.filter(|name| **name != self.notification.rule)
+            .cloned()
     }
 
     fn link(&self, alert: &Alert) -> String {
@@ -182,6 +197,8 @@ impl Message<'_> {
     pub(crate) fn for_slack(&self) -> Value {
         let subject = code(&self.subject());
         let bytes_max = SLACK_BYTES_MAX - subject.len();
+        // Sample lines do not take the space of other alerts.
+        let lines_max = SLACK_LINES_MAX / self.notification.alerts.len().max(1);
         let paragraphs = self.paragraphs(SLACK_ALERTS_MAX, bytes_max, |alert| {
             let mut link = self.link(alert).replace('&', "&amp;");
             if link.len() > SLACK_LINK_BYTES_MAX {
@@ -192,13 +209,19 @@ impl Message<'_> {
             }
             let mut paragraph = format!("*{}* <{link}|Events>", alert.state());
             let labels = Vec::from_iter(pairs(&alert.labels)).join(", ");
-            let mut texts = Vec::from_iter(pairs(&alert.annotations).take(3));
+            let mut texts = Vec::from_iter(notes(alert).take(3));
             // A fingerprint says less than the exception's own text.
-            texts.insert(alert.error_group().map_or(0, |_| texts.len()), labels);
+            let after_summary = usize::from(alert.annotations.contains_key("summary"));
+            texts.insert(
+                alert.error_group().map_or(after_summary, |_| texts.len()),
+                labels,
+            );
             if !texts.iter().any(|text| text.contains(&alert.reading)) {
-                texts.insert(0, format!("value: {}", alert.reading));
+                texts.insert(after_summary, format!("value: {}", alert.reading));
             }
-            texts.splice(..0, alert.caveat().map(|(_, text)| text));
+            let caveat = alert.caveat().map(|(_, text)| text);
+            texts.splice(..0, self.rule_of(alert).into_iter().chain(caveat));
+            texts.extend(alert.lines.iter().take(lines_max).cloned());
             for text in texts
                 .into_iter()
                 .filter(|text| !text.is_empty())
@@ -217,8 +240,13 @@ impl Message<'_> {
         let paragraphs = self.paragraphs(MAIL_ALERTS_MAX, MAIL_BYTES_MAX, |alert| {
             let since_ms = alert.resolved_ms.or(alert.no_data_ms).or(alert.fired_ms);
             let since = rfc3339(since_ms.unwrap_or_default());
-            let caveat = alert.caveat().map(|(_, text)| text).into_iter();
-            let lines = caveat.chain(pairs(&alert.annotations).chain(pairs(&alert.labels)));
+            let caveat = alert.caveat().map(|(_, text)| text);
+            let quoted = alert.lines.iter().map(|line| format!("> {line}"));
+            let lines = (self.rule_of(alert).into_iter().chain(caveat)).chain(
+                pairs(&alert.annotations)
+                    .chain(pairs(&alert.labels))
+                    .chain(quoted),
+            );
             let lines = String::from_iter(lines.map(|line| format!("  {}\r\n", one_line(&line))));
             format!(
                 "{} since {since}, value {}\r\n{lines}Events: {}\r\n",

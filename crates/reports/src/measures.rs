@@ -8,7 +8,6 @@ use watershed_query::{Frame, QueryError, search_condition, search_field, search_
 use watershed_traces::BIN_SQL;
 
 use crate::errors::sql::{self as errors, Packing};
-use crate::selection::MICROS;
 use crate::services::REQUESTS;
 use crate::vitals;
 
@@ -47,14 +46,14 @@ pub fn statement(
         Times::Windows(window_ms) => (frame.from_us + 1, common_divisor(step_ms, window_ms)),
     };
     let bucket = |micros: &str| match times {
-        Times::Whole => "CAST(0 AS BIGINT) AS bucket".to_owned(),
-        _ => format!("({micros} - ({start_us})) / {width_ms}000 AS bucket"),
+        Times::Whole => "CAST(0 AS BIGINT)".to_owned(),
+        _ => format!("({micros} - ({start_us})) / {width_ms}000"),
     };
     let keys = by
         .iter()
         .map(|name| search_field(name))
         .collect::<Result<Vec<_>, _>>()?;
-    let parts = parts(measure, search, &frame.variables, &keys, bucket)?;
+    let parts = parts(measure, search, frame, &keys, bucket)?;
     let (rows, time, covered_ms) = match times {
         Times::Whole => (
             format!("({parts})"),
@@ -120,22 +119,33 @@ pub fn grouping(count: usize) -> String {
 fn parts(
     measure: Measure,
     search: &str,
-    variables: &Labels,
+    frame: &Frame,
     keys: &[String],
     bucket: impl Fn(&str) -> String,
 ) -> Result<String, QueryError> {
+    let variables = &frame.variables;
     if measure == Measure::Exceptions {
         let condition = errors::condition(&search_terms(search, variables)?, "true");
-        let occurrences =
-            errors::occurrences(&[condition], keys, Packing::ByTrace, &serde_json::json!({}));
-        let bucket = bucket("last_us");
-        return Ok(format!("{occurrences} SELECT {bucket}, * FROM occurrences"));
+        let (mut carried, mut of_report) = (keys.to_vec(), bucket("last_us"));
+        if frame.lateness_us.is_some() {
+            of_report = format!("CAST(key{} AS BIGINT)", keys.len());
+            carried.push(bucket(&frame.micros_sql()));
+        }
+        let occurrences = errors::occurrences(
+            &[condition],
+            &carried,
+            Packing::ByTrace,
+            &serde_json::json!({}),
+        );
+        return Ok(format!(
+            "{occurrences} SELECT {of_report} AS bucket, * FROM occurrences"
+        ));
     }
     let named = keys
         .iter()
         .enumerate()
         .map(|(at, key)| format!(", {key} AS key{at}"));
-    let columns = bucket(MICROS) + &String::from_iter(named);
+    let columns = bucket(&frame.micros_sql()) + " AS bucket" + &String::from_iter(named);
     let search = format!("({})", search_condition(search, variables)?);
     if let Some(name) = measure.vital() {
         return Ok(vitals::finals(&columns, &[name], "true", &search));

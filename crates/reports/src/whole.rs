@@ -8,7 +8,7 @@ use watershed_traces::Scope;
 use crate::selection::between;
 
 /// The time around a range in which the other events of a trace or a session count.
-const MARGIN_US: i64 = 3_600_000_000;
+pub(crate) const MARGIN_US: i64 = 3_600_000_000;
 /// The scans for the terms of one search.
 const SCANS_MAX: usize = 3;
 

@@ -23,6 +23,7 @@ mod positions;
 mod row;
 mod sampling;
 mod search;
+pub mod seen;
 mod selection;
 pub mod sql;
 pub mod topic;

@@ -8,6 +8,8 @@ use crate::{Column, Kind, Value};
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Facts {
     pub(crate) timestamp_us: Option<i64>,
+    pub(crate) arrived_us: Option<i64>,
+    pub(crate) is_imported: bool,
     pub(crate) types: u32,
     pub(crate) trace: Option<u64>,
     pub(crate) session: Option<u64>,
@@ -51,8 +53,10 @@ impl EventWriter<'_> {
             "invariant: {} is no integer column",
             column.name()
         );
-        if column == Column::Timestamp {
-            self.facts.timestamp_us = Some(value);
+        match column {
+            Column::Timestamp => self.facts.timestamp_us = Some(value),
+            Column::IngestedAt => self.facts.arrived_us = Some(value),
+            _ => {}
         }
         wire::put_tag(self.out, u32::from(column.id()), wire::VARINT);
         wire::put_varint(self.out, value.cast_unsigned());
@@ -154,6 +158,7 @@ impl EventWriter<'_> {
             Column::SessionId => self.facts.session = Some(crate::key_hash(value)),
             Column::ActorId => self.facts.actor = Some(crate::actor_hash(value)),
             Column::AnonymousId => self.facts.has_anonymous_id = true,
+            Column::WorkflowId => self.facts.is_imported = crate::seen::is_import(value),
             Column::EventType => {
                 self.facts.types =
                     crate::EventType::from_name(value).map_or(0, crate::EventType::mask);

@@ -3,6 +3,7 @@
 mod activity;
 mod dismiss;
 mod evaluate;
+mod examples;
 mod held;
 mod points;
 mod replay;
@@ -37,7 +38,7 @@ pub(crate) fn now_ms() -> i64 {
 fn to_proto(alert: &Alert, tenant: &TenantId, end_ms: i64) -> proto::Alert {
     proto::Alert {
         labels: alert.labels.clone(),
-        annotations: alert.annotations.clone(),
+        annotations: alert.annotations_with_lines(),
         value: alert.value(),
         active_at_ms: alert.active_ms,
         fired_at_ms: alert.fired_ms,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use watershed_access::{Access, Caller, Refusal};
 use watershed_actors::{ObjectError, ObjectKey};
 use watershed_alerts::{ErrorChange, Sample};
-use watershed_query::QueryError;
+use watershed_query::{Frame, QueryError};
 use watershed_reports::Reader;
 use watershed_reports::errors::{Change, KnownErrors, Marks};
 use watershed_schema::TenantId;
@@ -69,13 +69,21 @@ impl Service {
     pub(crate) async fn changed_errors(
         &self,
         caller: &Caller,
-        selection: &Selection,
+        search: &str,
+        frame: &Frame,
         wanted: ErrorChange,
         known: &KnownErrors,
     ) -> Result<Vec<Sample>, Refusal> {
+        let selection = &Selection {
+            search: search.to_owned(),
+            from_us: frame.from_us + 1,
+            to_us: frame.to_us,
+        };
         let marks = &self.completed_marks(caller, selection).await?;
         let run = |reader: Reader| async move {
-            reader.changed_errors(selection, marks, wanted, known).await
+            reader
+                .changed_errors(selection, frame, marks, wanted, known)
+                .await
         };
         self.report(caller, run).await
     }

@@ -151,6 +151,7 @@ fn scan(request: &HotRequest) -> ScanRequest {
         tenant: Some(request.tenant.clone()),
         min_ts_us: request.from_us,
         max_ts_us: request.to_us.map(|end| end.saturating_sub(1)),
+        min_seen_us: request.seen_from_us,
         types: request.event_types,
         keys: request.keys.clone(),
         names: request.names.clone(),

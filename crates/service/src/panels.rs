@@ -191,7 +191,7 @@ impl Service {
             to_us,
             step_ms: step_ms(length_ms),
             variables: request.variables.clone(),
-            hidden_names: &[],
+            ..Frame::default()
         };
         let mut data = Data {
             from_ms: from_us / 1000,

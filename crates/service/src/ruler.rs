@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering::Relaxed};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::FutureExt as _;
 use tokio::sync::Notify;
@@ -73,6 +73,7 @@ impl Service {
     }
 
     async fn schedule_rules(&self, shares: &Share) -> Infallible {
+        let started = Instant::now();
         let (node, mut tenants, mut seen) =
             (&self.parts.node, BTreeMap::<String, Tasks>::new(), None);
         loop {
@@ -94,7 +95,7 @@ impl Service {
                 .flat_map(|one| one.groups.values())
                 .any(|task| task.handle.is_finished());
             if seen.replace(view.objects.changes()) != seen || has_ended {
-                self.start_groups(&view, shares, &mut tenants);
+                self.start_groups(&view, shares, started, &mut tenants);
             }
         }
     }
@@ -104,6 +105,7 @@ impl Service {
         &self,
         view: &ControlView,
         shares: &Share,
+        started: Instant,
         tenants: &mut BTreeMap<String, Tasks>,
     ) {
         let (mut groups, mut silences) = (BTreeMap::<_, u64>::new(), BTreeMap::<_, u64>::new());
@@ -129,6 +131,7 @@ impl Service {
                     id,
                     shares.beside(),
                     view.current_nodes().count(),
+                    started,
                 )),
                 groups: BTreeMap::new(),
             });

@@ -140,6 +140,12 @@ impl Redaction {
         self.redacted(batch, &mut Points::default())
     }
 
+    /// A text without what the rules take out.
+    #[must_use]
+    pub fn text(&self, text: &str) -> String {
+        Pass::new(self).text(text, 0).into_owned()
+    }
+
     /// `None` if the batch has no copy of a field that a key names.
     fn without_copies(&self, batch: &EventBatch) -> Result<Option<EventBatch>, BatchError> {
         let Some(field) = &self.copied else {

@@ -224,8 +224,9 @@ async fn chats_get_short_messages_and_their_pause_holds_for_all_rules() {
     node.toggle(&Vec::from_iter(tanks.iter().map(String::as_str)))
         .await;
     let more = json!({ "annotations": { "summary": "{{ $labels.resource_id }} leaks" } });
-    let rules = ["One", "Two", "Three"].map(|name| leak(name, more.clone()));
-    node.apply(&group("tanks", &rules)).await;
+    for name in ["One", "Two", "Three"] {
+        node.apply(&group(name, &[leak(name, more.clone())])).await;
+    }
     receiver.nth("limited", 3).await;
     let all = receiver.received("limited");
     let seconds = |at: usize| all[at]["seconds"].as_f64().unwrap();

@@ -63,11 +63,16 @@ async fn query_offset_admits_late_events() {
         json!({ "event_type": "log", "event_name": "log", "log_level": "error", "service_name": service, "timestamp": at })
     });
     send(&node.client, &events).await;
-    for (name, service) in [("Prompt", "current"), ("Patient", "late")] {
-        let alerts = node.becomes(name, "firing").await.alerts;
+    for (name, expected) in [("Prompt", &["current", "late"][..]), ("Patient", &["late"])] {
+        let alerts = node
+            .rule(name, |rule| rule.alerts.len() >= expected.len())
+            .await
+            .alerts;
         let services = Vec::from_iter(alerts.iter().map(|alert| &alert.labels["service"]));
-        assert_eq!(services, [service]);
-        assert_eq!(node.events_of(&alerts[0].link), 1, "{}", alerts[0].link);
+        assert_eq!(services, expected);
+        for alert in &alerts {
+            assert_eq!(node.events_of(&alert.link), 1, "{}", alert.link);
+        }
     }
 }
 

@@ -54,8 +54,8 @@ async fn commands_test_apply_list_and_delete() {
     let path = node.dir.path().join("rules.yml");
     std::fs::write(&path, FILE).unwrap();
     let (path, hour_ms) = (path.to_str().unwrap(), (now_ms() / 1000 - 3600) * 1000);
-    let events = [hour_ms, now_ms()].map(|ms| {
-        json!({ "event_type": "log", "event_name": "log", "log_level": "error", "service_name": "cart", "timestamp": time(ms) })
+    let events = [(hour_ms, Some("import:past")), (now_ms(), None)].map(|(ms, import)| {
+        json!({ "event_type": "log", "event_name": "log", "log_level": "error", "service_name": "cart", "timestamp": time(ms), "workflow_id": import })
     });
     send(&node.client, &events).await;
 

@@ -191,10 +191,7 @@ async fn end_of_the_data_is_no_recovery_for_any_kind_of_rule() {
         .await;
     assert_eq!(node.client.alerts().dismiss(off).await.unwrap(), 0);
     let chats = || Value::from(receiver.received("chat")).to_string();
-    until("the chat has the end", async || {
-        chats().contains("[ENDED] Errors")
-    })
-    .await;
+    until("the chat has the end", async || chats().contains("*ended*")).await;
     assert_contains(&chats(), "*no data*");
 }
 

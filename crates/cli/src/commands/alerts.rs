@@ -14,12 +14,15 @@ use crate::out::{self, Failure};
 use crate::render::{self, Layout};
 
 pub(crate) const EXAMPLES: &str = "Examples:
+  watershed alerts init
   echo 'groups: [{name: shop, rules: [{alert: Errors, search: \"level:error\", above: 10}]}]' > rules.yml
   watershed alerts test rules.yml --since 1d
   watershed alerts apply rules.yml
   watershed alerts list
   watershed alerts delete shop";
 
+const FIRST_RULES: &str = include_str!("../../../../console/first-rules.yml");
+const FIRST_GROUP: &str = "first-rules";
 /// The alerts without data that the list names for one rule.
 const NAMED_MAX: usize = 5;
 
@@ -31,6 +34,14 @@ pub(crate) struct Flags {
 
 #[derive(Subcommand)]
 enum Action {
+    /// Add the group first-rules: failing, slow and silent services, new errors, and gaps of change capture.
+    Init {
+        /// Print the file instead, to change it before you apply it.
+        #[arg(long)]
+        print: bool,
+        #[command(flatten)]
+        target: Target,
+    },
     /// List the rules with their states and problems.
     List {
         #[command(flatten)]
@@ -133,6 +144,21 @@ fn check_group_names(files: &[PathBuf], texts: &[String]) -> Result<(), Failure>
 
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     match flags.action {
+        Action::Init { print: true, .. } => Ok(out::data(FIRST_RULES)?),
+        Action::Init { target, .. } => {
+            let alerts = target.connect().await?.alerts();
+            let stored = alerts.list().await?;
+            if stored.groups.iter().any(|group| group.name == FIRST_GROUP) {
+                out::print_note(&format!(
+                    "the group {FIRST_GROUP} exists, and stays as it is"
+                ));
+                return Ok(());
+            }
+            let warnings = alerts.apply(FIRST_RULES).await?.warnings;
+            (warnings.iter()).for_each(|warning| out::print_note(&format!("warning: {warning}")));
+            out::print_note(&format!("stored the group {FIRST_GROUP}"));
+            Ok(())
+        }
         Action::List { layout, target } => {
             let mut rows = Vec::new();
             for group in target.connect().await?.alerts().list().await?.groups {

@@ -129,6 +129,7 @@ pub fn request(tenant: &TenantId, predicates: &Predicates, range: &HotRange) -> 
     HotRequest {
         from_us: predicates.from_us,
         to_us: predicates.to_us,
+        seen_from_us: predicates.seen_from_us,
         event_types: predicates.type_mask(),
         keys: predicates.keys.clone(),
         names: predicates.names.clone(),

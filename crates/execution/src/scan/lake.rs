@@ -266,6 +266,7 @@ pub(crate) fn file_filter(tenant: &TenantId, predicates: &Predicates) -> FileFil
     FileFilter {
         from_us: *from_us,
         to_us: *to_us,
+        seen_from_us: predicates.seen_from_us,
         event_types,
         tenant,
         ids: ids.clone(),

@@ -11,6 +11,7 @@ use watershed_lake::FileFilter;
 use watershed_schema::{Column, EventType, actor_hash, key_hash, name_hash};
 
 use super::subset::Chosen;
+use crate::functions::seen::Window;
 
 /// Necessary conditions of a query's rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,6 +19,8 @@ pub struct Predicates {
     pub from_us: Option<i64>,
     /// Exclusive.
     pub to_us: Option<i64>,
+    /// The earliest time at which rules see the rows.
+    pub seen_from_us: Option<i64>,
     pub event_types: Vec<EventType>,
     pub keys: Vec<u64>,
     pub names: Vec<u64>,
@@ -79,6 +82,13 @@ impl Predicates {
                             self.compare(name, op, value);
                         }
                     }
+                }
+            }
+            Expr::ScalarFunction(call) => {
+                if let Some(window) = Window::of(call.name(), &call.args, column, literal) {
+                    self.seen_from_us = self.seen_from_us.max(Some(window.from_us));
+                    let end = ScalarValue::TimestampMicrosecond(Some(window.to_us), None);
+                    self.time(Operator::LtEq, &end);
                 }
             }
             Expr::IsNotNull(tested) => {

@@ -291,7 +291,7 @@ impl Run {
         slices.retain(|slice| part.bytes.contains(&slice.start));
         let units = slices.into_iter().filter_map(|slice| {
             let (file, bytes) = (part.file.clone(), slice.bytes);
-            let cutting = times.cutting(slice.times_us)?;
+            let cutting = times.cutting_rows(slice.times_us, slice.max_seen_us)?;
             let unit = Unit::of_part(FilePart { file, bytes }, cutting, Rows::Scanned);
             Some(Arc::new(unit))
         });

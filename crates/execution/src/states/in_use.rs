@@ -104,6 +104,7 @@ impl Use {
         let filter = FileFilter {
             from_us,
             to_us: None,
+            seen_from_us: None,
             ..self.filter.clone()
         };
         let parts = pinned
@@ -118,7 +119,7 @@ impl Use {
             recipe: Arc::clone(&self.recipe),
             times: Times {
                 from_us,
-                to_us: None,
+                ..Times::default()
             },
             filter,
             pinned: pinned.clone(),

@@ -61,7 +61,7 @@ impl Unit {
         let oldest_us = first_us.saturating_add(last_us.saturating_sub(first_us) / OLDEST_SHARE);
         let files = parts.iter().filter_map(|part| {
             let rows_us = part.file.statistics.times_us();
-            let cutting = times.cutting(rows_us)?;
+            let cutting = times.cutting_rows(rows_us, part.file.statistics.max_seen_us())?;
             // A scan has a fixed cost, so a file is one unless its slices are of use.
             let is_sliced = !cutting.is_unbounded()
                 || is_prepared && part.file.is_settled()

@@ -16,6 +16,8 @@ use crate::manifest_entry::{Entries, Entry};
 use crate::{FileStatistics, LakeError, Partitioning};
 
 const CONCURRENT_READS: usize = 32;
+/// Between a node that takes an event and the one that commits it.
+const CLOCK_DIFFERENCE_MS_MAX: i64 = 3_600_000;
 
 /// The partition spec of a manifest's entries.
 pub(crate) fn spec_of<'a>(
@@ -73,10 +75,12 @@ impl Pinned {
         select: impl Fn(&Entry) -> Option<T> + Send + Sync,
     ) -> Result<Vec<T>, LakeError> {
         let manifests = self.manifests().await?;
-        let mut reads = Vec::new();
+        let (mut reads, arrived) = (Vec::new(), self.arrived_before(filter.seen_from_us));
         for manifest in manifests.iter() {
+            let times = times_of(&self.table, manifest);
             if Some(manifest.sequence_number) > sequence
-                && filter.overlaps(times_of(&self.table, manifest))
+                && filter.overlaps(times)
+                && (Some(manifest.sequence_number) > arrived || filter.may_be_seen(times.1))
                 && filter.may_match_types(manifest, spec_of(&self.table, manifest)?)
             {
                 reads.push(self.entries(manifest).boxed());
@@ -91,6 +95,14 @@ impl Pinned {
             selected.extend(matching.filter_map(&select));
         }
         Ok(selected)
+    }
+
+    /// The sequence number of the newest snapshot whose rows all arrived before a time.
+    fn arrived_before(&self, at_us: Option<i64>) -> Option<i64> {
+        let before_ms = at_us? / 1000 - CLOCK_DIFFERENCE_MS_MAX;
+        let snapshots = self.table.metadata().snapshots();
+        let older = snapshots.filter(|snapshot| snapshot.timestamp_ms() < before_ms);
+        older.map(|snapshot| snapshot.sequence_number()).max()
     }
 
     /// The snapshot's manifests that have live entries.
@@ -131,6 +143,10 @@ impl FileFilter {
         self.from_us.is_none_or(|from| from <= last) && self.to_us.is_none_or(|to| first < to)
     }
 
+    pub(super) fn may_be_seen(&self, max_seen_us: i64) -> bool {
+        Some(max_seen_us) >= self.seen_from_us
+    }
+
     fn may_match(&self, file: &FileStatistics) -> bool {
         let any_of =
             |column, values: &[String]| values.iter().any(|value| file.may_contain(column, value));
@@ -138,6 +154,7 @@ impl FileFilter {
             .range(Column::Timestamp)
             .is_none_or(|times| self.overlaps(times));
         is_in_range
+            && self.may_be_seen(file.max_seen_us())
             && !self.not_null.iter().any(|column| file.is_all_null(*column))
             && (self.event_types.is_empty() || any_of(Column::EventType, &self.event_types))
             && self

@@ -26,6 +26,8 @@ pub struct Slice {
     pub start: u64,
     /// Its first and last `timestamp`, if every row has one.
     pub times_us: Option<(i64, i64)>,
+    /// As [`crate::FileStatistics::max_seen_us`].
+    pub max_seen_us: i64,
 }
 
 /// The position by which DataFusion assigns a row group to a range of bytes.
@@ -36,8 +38,19 @@ fn start_of(group: &RowGroupMetaData) -> u64 {
 }
 
 fn times_of(footer: &ParquetMetaData, group: usize) -> Option<(i64, i64)> {
+    bounds_of(footer, group, Column::Timestamp)
+}
+
+fn max_seen_us(footer: &ParquetMetaData, group: usize, file: &FileToRead) -> i64 {
+    let newest = times_of(footer, group).zip(bounds_of(footer, group, Column::IngestedAt));
+    let own = newest.map_or(i64::MAX, |((_, own), (_, arrived))| own.max(arrived));
+    own.min(file.statistics.max_seen_us())
+}
+
+/// Of a column of times, if every row has one.
+fn bounds_of(footer: &ParquetMetaData, group: usize, column: Column) -> Option<(i64, i64)> {
     let mut leaves = footer.file_metadata().schema_descr().columns().iter();
-    let leaf = leaves.position(|leaf| leaf.name() == Column::Timestamp.name())?;
+    let leaf = leaves.position(|leaf| leaf.name() == column.name())?;
     let chunk = footer.row_group(group).column(leaf);
     let is_micros = chunk.column_descr().converted_type() == ConvertedType::TIMESTAMP_MICROS;
     match chunk.statistics()? {
@@ -78,6 +91,7 @@ impl Pinned {
                 bytes,
                 start,
                 times_us,
+                max_seen_us: file.statistics.max_seen_us(),
             }]);
         }
         starts[0] = 0;
@@ -85,6 +99,7 @@ impl Pinned {
             bytes: ends[0]..ends[1],
             start: start_of(footer.row_group(group)),
             times_us: times_of(&footer, group),
+            max_seen_us: max_seen_us(&footer, group, file),
         };
         Ok(starts.windows(2).enumerate().map(slice).collect())
     }
@@ -109,7 +124,10 @@ impl Pinned {
         };
         let groups = || footer.row_groups().iter().enumerate();
         let mut kept = Vec::from_iter(groups().map(|(at, group)| {
-            bytes.contains(&start_of(group)) && times_of(&footer, at).is_none_or(is_in_time)
+            bytes.contains(&start_of(group))
+                && times_of(&footer, at).is_none_or(is_in_time)
+                && (filter.seen_from_us.is_none()
+                    || filter.may_be_seen(max_seen_us(&footer, at, file)))
         }));
         // The filter of a single row group has already let the file pass.
         let ids = Wanted::of(if kept.len() > 1 { &filter.ids } else { &[] });

@@ -93,6 +93,7 @@ enum Tier {
     Hot {
         from_us: Option<i64>,
         to_us: Option<i64>,
+        seen_from_us: Option<i64>,
         event_types: u32,
         names: Vec<u64>,
     },
@@ -272,6 +273,7 @@ impl Operators {
             let tier = Tier::Hot {
                 from_us: predicates.from_us,
                 to_us: predicates.to_us,
+                seen_from_us: predicates.seen_from_us,
                 event_types: predicates.type_mask(),
                 names: predicates.names.clone(),
             };
@@ -311,12 +313,14 @@ impl Operators {
             Tier::Hot {
                 from_us,
                 to_us,
+                seen_from_us,
                 event_types,
                 names,
             } => {
                 let predicates = &Predicates {
                     from_us: *from_us,
                     to_us: *to_us,
+                    seen_from_us: *seen_from_us,
                     event_types: EVENT_TYPES
                         .iter()
                         .map(|(kind, _)| *kind)

@@ -13,6 +13,7 @@ use watershed_schema::Column;
 use watershed_schema::arrow::UTC;
 
 use crate::Frame;
+use crate::functions::seen;
 use crate::scan::events::Events;
 
 /// Each use of a variable is a copy of its value.
@@ -42,8 +43,14 @@ pub(super) fn apply(planned: DataFrame, frame: &Frame) -> Result<DataFrame> {
         return plan_err!("parameters are used {uses} times, limit {USES_MAX}");
     }
     let timestamp = || col(Column::Timestamp.name());
-    let mut condition =
-        (timestamp().gt(lit(time(frame.from_us)))).and(timestamp().lt_eq(lit(time(frame.to_us))));
+    let mut condition = match frame.window() {
+        Some(window) => {
+            let columns = seen::COLUMNS.iter().map(|column| col(column.name()));
+            seen::IS_SEEN.call(columns.chain(window.constants().map(lit)).collect())
+        }
+        None => (timestamp().gt(lit(time(frame.from_us))))
+            .and(timestamp().lt_eq(lit(time(frame.to_us)))),
+    };
     for name in frame.hidden_names {
         condition = condition.and(col(Column::EventName.name()).not_eq(lit(*name)));
     }

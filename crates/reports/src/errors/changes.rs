@@ -1,14 +1,16 @@
 //! The error groups that are new or have returned, for alert rules.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use parking_lot::Mutex;
 use watershed_alerts::{ErrorChange, Sample};
 use watershed_panels::Labels;
-use watershed_query::QueryError;
+use watershed_query::{Frame, QueryError};
 use watershed_supervision::boxed;
 
 use super::{ErrorStatus, GROUPS_MAX, LOOKBACK_US, Marks, Row, Statements};
+use crate::selection::between;
+use crate::whole::MARGIN_US;
 use crate::{Reader, Selection};
 
 const KNOWN_MAX: usize = 10_000;
@@ -18,23 +20,25 @@ const KNOWN_MAX: usize = 10_000;
 pub struct KnownErrors(Mutex<BTreeSet<String>>);
 
 impl Reader {
-    /// A sample for each such group of the selection; its value is the number of occurrences.
+    /// A sample for each such group among the events of a search that rules see in a frame. Its value is
+    /// the number of occurrences.
     #[boxed]
     pub async fn changed_errors(
         &self,
         selection: &Selection,
+        frame: &Frame,
         marks: &Marks,
         wanted: ErrorChange,
         known: &KnownErrors,
     ) -> Result<Vec<Sample>, QueryError> {
-        let sql = Statements::new(selection, marks, self.engine.placeholders())?;
+        let ranges = [0, MARGIN_US]
+            .map(|margin| frame.seen_sql(selection.from_us - margin, selection.to_us + margin));
+        let sql = Statements::within(selection, marks, self.engine.placeholders(), ranges)?;
         let rows = self.error_rows(&sql, None, 2 * GROUPS_MAX).await?;
         let is_unknown = |row: &&Row| !row.names().any(|name| known.0.lock().contains(name));
         let mut unknown = Vec::from_iter(rows.iter().filter(is_unknown).flat_map(Row::names));
         unknown.retain(|_| wanted != ErrorChange::Returned);
-        let (from_us, to_us) = (selection.from_us - LOOKBACK_US, selection.from_us - 1);
-        let statement = (!unknown.is_empty()).then(|| sql.extreme("min", &unknown, from_us, to_us));
-        let older = self.figures(statement).await?;
+        let older = self.seen_before(&sql, &unknown, frame).await?;
         let sample = |row: &Row| {
             let name = &row.fingerprint;
             let change = match marks.of(name).map(|mark| (mark.status, mark.at_us)) {
@@ -42,10 +46,10 @@ impl Reader {
                     (wanted != ErrorChange::New).then_some("returned")
                 }
                 Some((ErrorStatus::Resolved | ErrorStatus::Ignored, _)) => None,
-                _ => (unknown.contains(&name.as_str())
-                    && !row.names().any(|name| older.contains_key(name)))
-                .then_some("new"),
+                _ => (wanted != ErrorChange::Returned).then_some("new"),
             }?;
+            let is_new =
+                unknown.contains(&name.as_str()) && !row.names().any(|name| older.contains(name));
             let summary = [&row.kind, &row.message]
                 .into_iter()
                 .flatten()
@@ -62,7 +66,9 @@ impl Reader {
                 ]),
                 value: row.count as f64,
                 events: marks.search(name),
-                origin: None,
+                first_ms: Some(row.first_us / 1000),
+                is_sequel: change == "new" && !is_new,
+                ..Sample::default()
             })
         };
         let samples = rows.iter().filter_map(sample).collect();
@@ -70,7 +76,36 @@ impl Reader {
         if known.len() > KNOWN_MAX {
             known.clear();
         }
-        known.extend(older.into_keys());
+        known.extend(older);
         Ok(samples)
+    }
+
+    /// Those of the groups that rules have seen before a frame.
+    ///
+    /// The first statement has prepared states. It is enough unless the first occurrence has arrived since.
+    async fn seen_before(
+        &self,
+        sql: &Statements<'_>,
+        groups: &[&str],
+        frame: &Frame,
+    ) -> Result<BTreeSet<String>, QueryError> {
+        let firsts = async |groups: &[&str], range: String| {
+            let statement = (!groups.is_empty()).then(|| sql.extreme_within("min", groups, &range));
+            self.figures(statement).await
+        };
+        let (from_us, to_us) = (frame.from_us - LOOKBACK_US, frame.from_us);
+        let mut older = firsts(groups, between(from_us, to_us)).await?;
+        let since = format!(
+            "{} AND {}",
+            frame.seen_sql(to_us + 1, i64::MAX),
+            between(from_us, to_us)
+        );
+        let late = firsts(&Vec::from_iter(older.keys().map(String::as_str)), since).await?;
+        let doubtful = older.extract_if(.., |name, first_us| late.get(name) == Some(first_us));
+        let doubtful = BTreeMap::from_iter(doubtful);
+        let names = Vec::from_iter(doubtful.keys().map(String::as_str));
+        let start_us = doubtful.values().min().copied().unwrap_or(to_us);
+        older.extend(firsts(&names, frame.seen_sql(start_us, to_us)).await?);
+        Ok(older.into_keys().collect())
     }
 }

@@ -238,9 +238,19 @@ impl<'a> Statements<'a> {
         placeholders: &'a Placeholders,
     ) -> Result<Self, QueryError> {
         let Selection { from_us, to_us, .. } = *selection;
+        let ranges = [between(from_us, to_us), whole::around(from_us, to_us)];
+        Self::within(selection, marks, placeholders, ranges)
+    }
+
+    /// With other conditions for the range, and for the other events of the exceptions' traces.
+    pub(super) fn within(
+        selection: &'a Selection,
+        marks: &'a Marks,
+        placeholders: &'a Placeholders,
+        [range, times]: [String; 2],
+    ) -> Result<Self, QueryError> {
         let terms = search_terms(&selection.search, &Labels::new())?;
-        let times = whole::around(from_us, to_us);
-        let in_range = |own: String| format!("{} AND {own}", between(from_us, to_us));
+        let in_range = |own: String| format!("{range} AND {own}");
         Ok(Self {
             selection,
             marks,
@@ -332,9 +342,13 @@ impl<'a> Statements<'a> {
         from_us: i64,
         to_us: i64,
     ) -> String {
+        self.extreme_within(aggregate, groups, &between(from_us, to_us))
+    }
+
+    pub(super) fn extreme_within(&self, aggregate: &str, groups: &[&str], range: &str) -> String {
         format!(
             "SELECT fingerprint, {aggregate}({aggregate}_us) AS value FROM ({}) GROUP BY 1",
-            self.times(groups, &between(from_us, to_us))
+            self.times(groups, range)
         )
     }
 

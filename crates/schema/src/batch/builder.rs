@@ -10,7 +10,7 @@ use super::{BatchError, EventBatch, Index, RowPlace};
 use crate::identity::{Identity, of_tenant};
 use crate::row::Projection;
 use crate::writer::{EventWriter, Facts};
-use crate::{Column, EventType, KeyFilter, TenantId, Value, limits, proto, wire};
+use crate::{Column, EventType, KeyFilter, TenantId, Value, limits, proto, seen, wire};
 
 /// Names a shared part of the batch under construction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -196,6 +196,8 @@ fn note(header: &mut proto::BatchHeader, keys: &mut Vec<u64>, facts: &Facts) {
     if let Some(timestamp) = facts.timestamp_us {
         header.min_timestamp_us = header.min_timestamp_us.min(timestamp);
         header.max_timestamp_us = header.max_timestamp_us.max(timestamp);
+        let seen_us = seen::at_us(timestamp, facts.arrived_us, facts.is_imported);
+        header.max_seen_us = header.max_seen_us.max(Some(seen_us));
     }
     header.event_types |= facts.types;
     header.is_without_actors &= facts.actor.is_none() && !facts.has_anonymous_id;
@@ -287,6 +289,8 @@ fn facts_of(row: usize, values: &[Option<Value<'_>>]) -> Result<Facts, BatchErro
         })?;
     Ok(Facts {
         timestamp_us: Some(timestamp),
+        arrived_us: value(Column::IngestedAt).and_then(Value::as_int),
+        is_imported: text(Column::WorkflowId).is_ok_and(seen::is_import),
         types: event_type.mask(),
         trace: text(Column::TraceId).ok().map(crate::key_hash),
         session: text(Column::SessionId).ok().map(crate::key_hash),

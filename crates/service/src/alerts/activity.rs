@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use watershed_alerts::{Activity, Origin, Rule, Source, key_of};
+use watershed_alerts::{Activity, Origin, Rule, Sample, Source, key_of};
 use watershed_panels::{Labels, Measure, QueryKind};
 use watershed_query::{QueryError, search_condition, search_field};
 use watershed_reports::measures::{SERVICE_FIELDS, of_services, population};
@@ -51,6 +51,7 @@ impl Watch {
             (Source::Silent(_), _) => rule.query.measure,
             _ if text.absent => return Ok(None),
             (Source::Rows, _) => return Ok(Some(Self::of_rows())),
+            (Source::Errors(_), _) => return Self::of_errors(search).map(Some),
             (Source::Totals, Ok(QueryKind::Search | QueryKind::Measure(_))) => rule.query.measure,
             _ => return Ok(None),
         };
@@ -92,7 +93,20 @@ impl Watch {
         }
     }
 
-    pub(super) fn origin(&self, labels: &Labels) -> Option<Origin> {
+    /// An error also stops when its service dies.
+    fn of_errors(search: &str) -> Result<Self, QueryError> {
+        Ok(Self {
+            condition: population(Measure::Requests) + &of_services(search, &Labels::new())?,
+            is_beside: true,
+            ..Self::of_rows()
+        })
+    }
+
+    pub(super) fn origin(&self, sample: &Sample) -> Option<Origin> {
+        let first = (sample.notes.get("services")).and_then(|all| all.split(", ").next());
+        let of_error =
+            first.map(|name| Labels::from([(SERVICE_FIELDS[0].to_owned(), name.to_owned())]));
+        let labels = of_error.as_ref().unwrap_or(&sample.labels);
         let has_fields = || self.fields.iter().all(|name| labels.contains_key(name));
         (!self.needs_fields || has_fields()).then(|| Origin {
             own: key(&self.fields, labels),

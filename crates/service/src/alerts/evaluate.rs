@@ -16,7 +16,7 @@ use watershed_promql::{STALE_BITS, Steps};
 use watershed_query::Frame;
 use watershed_reports::errors::KnownErrors;
 use watershed_reports::measures::grouping;
-use watershed_schema::TenantId;
+use watershed_schema::{TenantId, seen};
 use watershed_sources::registry;
 
 use super::activity::Watch;
@@ -25,7 +25,7 @@ use crate::failure::Failures;
 use crate::objects::mistake;
 use crate::panels::series::{Found, ROWS_MAX, Series, Shape, condition, split};
 use crate::panels::table::{Bounds, Layout};
-use crate::{Format, Selection, Service};
+use crate::{Format, Service};
 
 /// The searches that one scan counts.
 pub(crate) const BATCH_MAX: usize = 25;
@@ -41,7 +41,9 @@ pub(super) const BOUNDS: Bounds = Bounds {
 };
 
 /// SQL for the time of the newest event, in milliseconds.
-pub(super) const NEWEST_MS: &str = "(max(CAST(timestamp AS BIGINT)) + 999) / 1000 AS value";
+pub(super) fn newest_ms(frame: &Frame) -> String {
+    format!("(max({}) + 999) / 1000 AS value", frame.micros_sql())
+}
 
 /// The encoded labels of series, and their memory.
 type Recorded = (Vec<Vec<u8>>, Held);
@@ -61,8 +63,16 @@ pub(super) fn frame(to_ms: i64, length_ms: i64) -> Frame {
         from_us: (to_ms - length_ms) * 1000,
         to_us: to_ms * 1000,
         step_ms: length_ms,
-        variables: Labels::new(),
         hidden_names: &[EVENT_NAME, SERIES_NAME],
+        ..Frame::default()
+    }
+}
+
+/// The frame of a rule's events, in which late ones count at their arrival. PromQL has only the times of samples.
+pub(super) fn window(rule: &Rule, to_ms: i64, length_ms: i64) -> Frame {
+    Frame {
+        lateness_us: (rule.query.promql.is_empty()).then_some(rule.offset_ms * 1000),
+        ..frame(to_ms, length_ms)
     }
 }
 
@@ -189,10 +199,13 @@ impl Evaluator {
             "SELECT {columns}{counts} FROM events WHERE ({any}){}",
             grouping(first.query.by.len())
         );
-        let (window, layout) = (frame(to_ms, first.window_ms), Layout::Last(rules.len()));
+        let (range, layout) = (
+            window(first, to_ms, first.window_ms),
+            Layout::Last(rules.len()),
+        );
         let table = self
             .service
-            .framed_table(caller, &sql, window, layout, BOUNDS);
+            .framed_table(caller, &sql, range, layout, BOUNDS);
         let mut all = vec![Vec::new(); rules.len()];
         for Series {
             mut labels, points, ..
@@ -216,20 +229,17 @@ impl Evaluator {
         rule: &Rule,
         to_ms: i64,
     ) -> Result<(Vec<Sample>, Vec<String>), Refusal> {
-        let (service, caller, window) = (&self.service, &self.caller, frame(to_ms, rule.window_ms));
+        let (service, caller) = (&self.service, &self.caller);
+        let range = window(rule, to_ms, rule.window_ms);
         let excess = rule.excess.clone();
         excess.map_err(|excess| Refusal::Precondition(excess.0))?;
         let kind = rule.query.kind().map_err(mistake)?;
         let found = match (rule.source, &kind) {
             (Source::Errors(change), _) => {
-                let selection = Selection {
-                    search: rule.query.search().to_owned(),
-                    from_us: window.from_us + 1,
-                    to_us: window.to_us,
-                };
                 return Box::pin(service.changed_errors(
                     caller,
-                    &selection,
+                    rule.query.search(),
+                    &range,
                     change,
                     &self.known_errors,
                 ))
@@ -242,25 +252,29 @@ impl Evaluator {
                     condition(caller, rule.query.search(), &Labels::new())?,
                 );
                 let (columns, groups) = (split(caller, by)?, grouping(by.len()));
+                // No sender is awaited because of an import.
                 let sql = format!(
-                    "SELECT {columns}0 AS value FROM events WHERE {search}{groups} HAVING max(CAST(timestamp AS BIGINT)) <= {}",
-                    window.from_us
+                    "SELECT {columns}0 AS value FROM events WHERE ({search}){groups}
+                     HAVING max({}) <= {} AND bool_or({})",
+                    range.micros_sql(),
+                    range.from_us,
+                    seen::not_imported_sql()
                 );
-                let lookback = frame(to_ms, lookback_ms);
+                let lookback = window(rule, to_ms, lookback_ms);
                 let table = service.framed_table(caller, &sql, lookback, Layout::Rows, BOUNDS);
                 table.await?.into()
             }
             (Source::Rows, QueryKind::Sql(sql)) => {
-                let table = service.framed_table(caller, sql, window, Layout::Rows, BOUNDS);
+                let table = service.framed_table(caller, sql, range, Layout::Rows, BOUNDS);
                 table.await?.into()
             }
             (_, QueryKind::Promql(texts)) => {
                 service
-                    .series_of_promql(caller, texts, &window, Steps::instant(to_ms))
+                    .series_of_promql(caller, texts, &range, Steps::instant(to_ms))
                     .await?
             }
             _ => {
-                Box::pin(service.series_of(caller, &rule.query, &window, Shape::Single, BOUNDS, ""))
+                Box::pin(service.series_of(caller, &rule.query, &range, Shape::Single, BOUNDS, ""))
                     .await?
             }
         };
@@ -293,13 +307,14 @@ impl Evaluator {
         let Some(watch) = self.watch(rule)? else {
             return Ok(None);
         };
+        let range = window(rule, to_ms, rule.window_ms);
         let sql = format!(
-            "SELECT {}{NEWEST_MS} FROM events WHERE {}{}",
+            "SELECT {}{} FROM events WHERE {}{}",
             split(&self.caller, &watch.fields)?,
+            newest_ms(&range),
             watch.condition,
             grouping(watch.fields.len())
         );
-        let range = frame(to_ms, rule.window_ms);
         let table = (self.service).framed_table(&self.caller, &sql, range, Layout::Rows, BOUNDS);
         Ok(whole(table.await?).ok().map(|found| {
             watch.activity((found.series.iter()).map(|one| (&one.labels, one.points[0].1)))
@@ -318,7 +333,7 @@ impl Evaluator {
         if !samples.is_empty()
             && let Some(watch) = self.watch(rule)?
         {
-            (samples.iter_mut()).for_each(|sample| sample.origin = watch.origin(&sample.labels));
+            (samples.iter_mut()).for_each(|sample| sample.origin = watch.origin(sample));
         }
         (rule.matches(samples, is_known, &At(self, to_ms))).map_err(refusal)
     }

@@ -13,12 +13,12 @@ use watershed_panels::{Labels, QueryKind};
 use watershed_promql::Steps;
 use watershed_query::Frame;
 use watershed_reports::measures::{Times, common_divisor, grouping};
-use watershed_schema::TenantId;
 use watershed_schema::proto::{RuleTest, TestRulesRequest, TestRulesResponse};
+use watershed_schema::{TenantId, seen};
 use watershed_supervision::boxed;
 
 use super::activity::Watch;
-use super::evaluate::{BOUNDS, NEWEST_MS, frame, sample, whole};
+use super::evaluate::{BOUNDS, frame, newest_ms, sample, whole, window};
 use super::{Evaluator, Share, to_proto};
 use crate::objects::mistake;
 use crate::panels::series::{Found, Series, condition, split};
@@ -34,6 +34,8 @@ const PROMQL_STEPS_MAX: i64 = 11_000;
 /// Each bucket of a measure is added up once for each window that has it.
 const MEASURE_SUMS_MAX: i64 = 4_000_000;
 const QUERIES_MAX: i64 = 336;
+/// The first alerts of a rule, for which examples are looked up.
+const EXAMPLES_MAX: usize = 10;
 const QUERIES_AT_ONCE: usize = 4;
 const PAST_BOUNDS: Bounds = Bounds {
     rows_max: 500_000,
@@ -105,11 +107,12 @@ impl Service {
     }
 }
 
-/// SQL for the end of an event's bucket. The first one begins after `from_ms`.
-fn bucket_end(from_ms: i64, width_ms: i64) -> String {
-    let (from_us, width_us) = (from_ms * 1000, width_ms * 1000);
+/// SQL for the end of an event's bucket. The first one begins with the frame.
+fn bucket_end(frame: &Frame, width_ms: i64) -> String {
+    let (from_us, width_us, micros) = (frame.from_us, width_ms * 1000, frame.micros_sql());
+    let from_ms = from_us / 1000;
     format!(
-        "to_timestamp_millis({from_ms} + ((CAST(timestamp AS BIGINT) - 1 - ({from_us})) / {width_us} + 1) * {width_ms})"
+        "to_timestamp_millis({from_ms} + (({micros} - 1 - ({from_us})) / {width_us} + 1) * {width_ms})"
     )
 }
 
@@ -195,6 +198,13 @@ impl Replay {
             let (samples, warnings) = samples?;
             let matches = (self.evaluator).matches(rule, samples, is_known, at_ms - offset_ms)?;
             let mut matches = matches.warned(&warnings);
+            if !matches.new_mut().is_empty() && test.alerts.len() < EXAMPLES_MAX {
+                Box::pin(
+                    self.evaluator
+                        .add_examples(rule, &mut matches, at_ms - offset_ms),
+                )
+                .await?;
+            }
             if state.needs_activity() || matches.needs_activity() {
                 if senders.is_none() {
                     senders = Some(Box::pin(self.senders(steps, test)).await?);
@@ -229,7 +239,27 @@ impl Replay {
                 has_warned = true;
             }
         }
+        if !test.alerts.is_empty() && self.has_imports(steps).await? {
+            let warning = "imported events were counted as if they had arrived on time; live, they fire no rule";
+            test.warnings.push(warning.to_owned());
+        }
         Ok(())
+    }
+
+    async fn has_imports(&self, steps: Steps) -> Result<bool, Refusal> {
+        let Evaluator {
+            service, caller, ..
+        } = &self.evaluator;
+        let sql = format!(
+            "SELECT 1 AS value FROM events WHERE workflow_id IS NOT NULL AND NOT ({}) LIMIT 1",
+            seen::not_imported_sql()
+        );
+        let range = frame(
+            steps.end_ms,
+            steps.end_ms - steps.start_ms + self.rule.window_ms,
+        );
+        let table = service.framed_table(caller, &sql, range, Layout::Rows, BOUNDS);
+        Ok(table.await?.rows > 0)
     }
 
     /// The values of PromQL or of a measure at each step. For a search, the running count at the end of each bucket.
@@ -249,7 +279,7 @@ impl Replay {
             steps.start_ms - rule.window_ms,
             common_divisor(steps.step_ms, rule.window_ms),
         );
-        let range: Frame = frame(steps.end_ms, steps.end_ms - from_ms);
+        let range = window(rule, steps.end_ms, steps.end_ms - from_ms);
         if let QueryKind::Measure(measure) = *kind {
             let (range, times) = (
                 Frame {
@@ -262,7 +292,7 @@ impl Replay {
                 service.series_of_measure(caller, measure, &rule.query, &range, times, PAST_BOUNDS);
             return whole(found.await?);
         }
-        let end = bucket_end(from_ms, width_ms);
+        let end = bucket_end(&range, width_ms);
         let (columns, search) = (
             split(caller, &rule.query.by)?,
             condition(caller, rule.query.search(), &range.variables)?,
@@ -294,14 +324,15 @@ impl Replay {
         };
         let earlier = self.rule.window_ms / steps.step_ms + 1;
         let from_ms = steps.start_ms - earlier * steps.step_ms;
+        let range = window(&self.rule, steps.end_ms, steps.end_ms - from_ms);
         let sql = format!(
-            "SELECT {} AS time, {}{NEWEST_MS} FROM events WHERE {}{}",
-            bucket_end(from_ms, steps.step_ms),
+            "SELECT {} AS time, {}{} FROM events WHERE {}{}",
+            bucket_end(&range, steps.step_ms),
             split(caller, &watch.fields)?,
+            newest_ms(&range),
             watch.condition,
             grouping(1 + watch.fields.len())
         );
-        let range = frame(steps.end_ms, steps.end_ms - from_ms);
         let table = service.framed_table(caller, &sql, range, Layout::Series, PAST_BOUNDS);
         let found = whole(table.await?).ok();
         let warning = "missing data was taken for a recovery; test a shorter range";

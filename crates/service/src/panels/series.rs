@@ -219,6 +219,10 @@ impl Service {
                     &mut count.timezone,
                     &mut count.filters,
                 );
+                if let Some(window) = frame.window() {
+                    count.from.clear();
+                    (count.filters).push(frame.seen_sql(window.from_us, window.to_us));
+                }
                 let (every, ms) = if is_over_time {
                     unit(&count.every, frame.step_ms)
                 } else {

@@ -54,7 +54,8 @@ enum Job {
 
 enum Done {
     Evaluated(i64, Vec<Evaluated>),
-    Notified(String, String, Notification, Outcome),
+    /// With the route, and the key and the notification of each rule in the message.
+    Notified(String, Vec<(String, Notification)>, Outcome),
     /// With the ids of their events.
     StoredTransitions(BTreeSet<u128>, Result<(), Refusal>),
     /// With the length of the request.
@@ -72,6 +73,8 @@ struct Runner {
     rule_memory: Held,
     /// 0 once the group is deleted.
     group_version: Option<u64>,
+    /// The time at which that version was stored.
+    edited_ms: i64,
     reload_ms: i64,
     silences: Arc<Silences>,
     state: GroupState,
@@ -110,6 +113,7 @@ pub(super) async fn run(
         group: Group::default(),
         rules: Vec::new(),
         group_version: None,
+        edited_ms: 0,
         reload_ms: i64::MAX,
         silences: Arc::default(),
         state: GroupState::default(),
@@ -234,8 +238,9 @@ impl Runner {
         }
         let before = self.state.clone();
         (self.state.error, self.reload_ms) = (String::new(), i64::MAX);
+        self.edited_ms = stored.map_or(0, |one| one.updated_at_ms);
         match self.compile(stored) {
-            Ok(()) => self.adjust_states(stored.map_or(0, |one| one.updated_at_ms)),
+            Ok(()) => self.adjust_states(self.edited_ms),
             Err(reason) => (self.state.error, self.reload_ms) = (reason, now_ms() + RELOAD_MS),
         }
         self.evaluator
@@ -435,8 +440,16 @@ impl Runner {
             Done::Evaluated(at_ms, all) => all
                 .into_iter()
                 .for_each(|one| self.take_evaluation(at_ms, one)),
-            Done::Notified(key, route, sent, outcome) => {
-                self.take_delivery(&key, route, &sent, outcome);
+            Done::Notified(route, all, outcome) => {
+                let label = if outcome == Outcome::Sent {
+                    "sent"
+                } else {
+                    "failed"
+                };
+                metrics::counter!("watershed_notifications_total", "result" => label).increment(1);
+                for (key, sent) in all {
+                    self.take_delivery(&key, route.clone(), &sent, outcome.clone());
+                }
             }
             Done::StoredTransitions(ids, result) => {
                 if self.take_storing(Job::StoreTransitions, result) {

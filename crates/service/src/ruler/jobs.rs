@@ -162,9 +162,21 @@ async fn result(
         return Ok(Matches::default().warned(&warnings));
     }
     let is_known = |labels: &Labels| known.contains(&hash(labels));
-    let matches = request::compute(|| evaluator.matches(&rule, samples, is_known, to_ms))?;
+    let mut matches = request::compute(|| evaluator.matches(&rule, samples, is_known, to_ms))?;
+    // An alert without examples is better than none.
+    let examples = Box::pin(evaluator.add_examples(&rule, &mut matches, to_ms)).await;
+    let failure = examples
+        .err()
+        .map(|refusal| format!("its examples are missing: {refusal}"));
+    let matches = matches.warned(failure.as_slice());
     if !due.needs_activity && matches.needs_activity() {
         activity = find_activity().await?;
     }
-    Ok(matches.warned(&warnings).with_activity(activity))
+    let is_blind = activity.is_none() && matches.needs_activity();
+    let blind =
+        is_blind.then(|| "it has too many senders to tell missing data from a recovery".to_owned());
+    Ok(matches
+        .warned(blind.as_slice())
+        .warned(&warnings)
+        .with_activity(activity))
 }

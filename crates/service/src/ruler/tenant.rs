@@ -1,6 +1,7 @@
 //! The resources that the groups of one tenant share, so that it cannot take those of others.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use tokio::sync::{Mutex, Semaphore};
 use watershed_alerts::Silences;
@@ -20,15 +21,18 @@ pub(super) struct Tenant {
     pub(super) fast_lane: Semaphore,
     pub(super) slow_lane: Semaphore,
     pub(super) share: Share,
+    /// The time since which this node has taken events.
+    pub(super) node_started: Instant,
     computing: Semaphore,
     /// With their versions.
     silences: Mutex<(u64, Arc<Silences>, Held)>,
 }
 
 impl Tenant {
-    pub(super) fn new(id: TenantId, share: Share, nodes: usize) -> Self {
+    pub(super) fn new(id: TenantId, share: Share, nodes: usize, node_started: Instant) -> Self {
         Self {
             id,
+            node_started,
             fast_lane: Semaphore::new((2 * nodes).clamp(2, FAST_MAX)),
             slow_lane: Semaphore::new(1),
             computing: Semaphore::new(1),

@@ -114,7 +114,7 @@ async fn each_kind_fires_and_resolves() {
     let old = |kind| {
         with(
             exception(kind),
-            json!({ "timestamp": time(now_ms() - 86_400_000) }),
+            json!({ "timestamp": time(now_ms() - 86_400_000), "workflow_id": "import:past" }),
         )
     };
     send(&node.client, &["KnownError", "FixedError"].map(old)).await;

@@ -1,5 +1,5 @@
-//! Upper bounds of the timestamps of trimmed events, by tenant and event type. The log has every
-//! event with a later timestamp, however late it arrived.
+//! Upper bounds of the timestamps and arrivals of trimmed events, by tenant and event type. The log has
+//! every event with a later timestamp, however late it arrived.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -35,6 +35,14 @@ impl Horizon {
         })
     }
 
+    /// That of a snapshot. Earlier releases did not record arrivals, but all of those are past.
+    pub(super) fn stored(mut stored: proto::Horizon) -> Self {
+        for bound in &mut stored.bounds {
+            bound.max_seen_us = Some(seen_us(bound.max_seen_us, bound.newest_us));
+        }
+        Self(stored)
+    }
+
     pub(super) fn below(&self) -> Seq {
         Seq(self.0.below_seq)
     }
@@ -54,6 +62,7 @@ impl Horizon {
                 tenant_hash: key_hash(&header.tenant),
                 event_types: header.event_types,
                 newest_us: header.max_timestamp_us,
+                max_seen_us: Some(seen_us(header.max_seen_us, header.max_timestamp_us)),
             }));
             self.0.below_seq = to.0;
         }
@@ -67,13 +76,14 @@ impl Horizon {
                 .entry((bound.tenant_hash, bound.event_types))
                 .or_insert(bound);
             known.newest_us = known.newest_us.max(bound.newest_us);
+            known.max_seen_us = known.max_seen_us.max(bound.max_seen_us);
         }
         bounds.extend(newest.into_values());
-        bounds.sort_by_key(|bound| Reverse(bound.newest_us));
+        bounds.sort_by_key(|bound| Reverse(bound.max_seen_us));
         self.0.others_us = self
             .0
             .others_us
-            .max(bounds.get(BOUNDS_MAX).map(|bound| bound.newest_us));
+            .max(bounds.get(BOUNDS_MAX).and_then(|bound| bound.max_seen_us));
         bounds.truncate(BOUNDS_MAX);
     }
 
@@ -87,9 +97,16 @@ impl Horizon {
             tenant.is_none_or(|tenant| tenant == bound.tenant_hash)
                 && (request.types == 0 || request.types & bound.event_types != 0)
         });
-        let mut times = bounds.map(|bound| bound.newest_us).chain(self.0.others_us);
-        times.any(|newest_us| Some(newest_us) >= request.min_ts_us)
+        let times = bounds.map(|bound| (bound.newest_us, bound.max_seen_us));
+        let mut times = times.chain(self.0.others_us.map(|us| (us, Some(us))));
+        times.any(|(newest_us, seen_us)| {
+            Some(newest_us) >= request.min_ts_us && seen_us >= request.min_seen_us
+        })
     }
+}
+
+fn seen_us(recorded_us: Option<i64>, newest_us: i64) -> i64 {
+    recorded_us.unwrap_or_else(|| newest_us.max(now_us()))
 }
 
 #[cfg(test)]
@@ -107,6 +124,27 @@ mod tests {
     }
 
     #[test]
+    fn late_events_are_not_hidden_from_rules() {
+        let horizon = |max_seen_us| {
+            Horizon::stored(proto::Horizon {
+                bounds: vec![Bound {
+                    max_seen_us,
+                    ..Bound::default()
+                }],
+                ..proto::Horizon::default()
+            })
+        };
+        let has = |max_seen_us, from_us| {
+            horizon(max_seen_us).may_match(&ScanRequest {
+                min_seen_us: Some(from_us),
+                ..ScanRequest::from(Seq::FIRST)
+            })
+        };
+        assert!(has(Some(9), 9) && !has(Some(9), 10));
+        assert!(has(None, now_us()) && !has(None, now_us() + FUTURE_MICROS_MAX));
+    }
+
+    #[test]
     fn merged_and_unknown_bounds_hide_no_event() {
         let mut horizon = Horizon::unknown(Seq::FIRST);
         assert!(!matches(&horizon, 0, i64::MIN));
@@ -114,6 +152,7 @@ mod tests {
             tenant_hash: key_hash(&format!("t{tenant}")),
             event_types: 1,
             newest_us: tenant,
+            max_seen_us: Some(tenant),
         }));
         assert_eq!(horizon.0.bounds.len(), BOUNDS_MAX);
         assert!((0..1_000).all(|tenant| matches(&horizon, tenant, tenant)));

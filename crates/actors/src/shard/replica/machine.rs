@@ -310,7 +310,7 @@ impl StateMachine for ShardMachine {
         state.lake_change = snapshot.lake_change.map_or(state.erased, Erased::from);
         state.horizon = snapshot
             .horizon
-            .map_or_else(|| Horizon::unknown(first), Horizon);
+            .map_or_else(|| Horizon::unknown(first), Horizon::stored);
         state.lost = snapshot.lost;
         state.mark(Lsn(0));
         match &snapshot.ids {

@@ -1,9 +1,10 @@
 //! Sends a group's notifications, and stores its transitions and points.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use watershed_access::Refusal;
-use watershed_alerts::Notification;
+use watershed_alerts::{Joining, Notification, Rule, WAIT_MS_MAX};
 use watershed_notify::Outcome;
 
 use super::{Done, Job, Runner};
@@ -11,9 +12,17 @@ use crate::alerts::{WRITE_PATH, now_ms};
 use crate::ruler::output;
 
 const OUTBOX_BATCH: usize = 200;
+/// The rules in one message.
+const JOINED_MAX: usize = 10;
+/// A message waits until so many intervals have brought no further change. A long interval joins enough itself.
+const QUIET_INTERVALS: i64 = 3;
+const QUIET_MS_MAX: i64 = 30_000;
+/// It waits this long for the same evaluation of the group's other rules.
+const OTHER_RULES_MS: i64 = 10_000;
 
 impl Runner {
     pub(super) fn start_notifications(&mut self, now: i64) {
+        let mut messages = BTreeMap::<_, (Joining, Vec<_>)>::new();
         for (key, state) in &self.state.rules {
             let notifier = &self.evaluator.service.settings().notifier;
             for route in notifier.routes(self.tenant.id.as_str(), &state.notify) {
@@ -21,19 +30,51 @@ impl Runner {
                 let due = self
                     .is_free(&job, now)
                     .then(|| state.due(&route, &self.silences, now));
-                let Some(due) = due.flatten() else {
-                    continue;
-                };
-                let (service, tenant, key) =
-                    (self.service().clone(), self.tenant.id.clone(), key.clone());
-                self.running.insert(job);
+                if let Some(due) = due.flatten() {
+                    let own = (route.joining != Joining::OfGroup).then_some(key.clone());
+                    let message = messages.entry((route.name, own));
+                    (message.or_insert((route.joining, Vec::new())).1).push((key.clone(), due));
+                }
+            }
+        }
+        messages.retain(|_, (joining, all)| !self.waits(*joining, all, now));
+        for ((route, _), (_, all)) in messages {
+            for all in all.chunks(JOINED_MAX).map(<[_]>::to_vec) {
+                let jobs = all
+                    .iter()
+                    .map(|(key, _)| Job::Notify(key.clone(), route.clone()));
+                self.running.extend(jobs);
+                let (service, tenant) = (self.service().clone(), self.tenant.id.clone());
+                let route = route.clone();
                 self.jobs.spawn(async move {
+                    let joined = Notification::joined(all.iter().map(|(_, due)| due));
                     let notifier = &service.settings().notifier;
-                    let outcome = notifier.send(&route.name, tenant.as_str(), &due, now).await;
-                    Done::Notified(key, route.name, due, outcome)
+                    let outcome = notifier.send(&route, tenant.as_str(), &joined, now).await;
+                    Done::Notified(route, all, outcome)
                 });
             }
         }
+    }
+
+    /// Whether a message waits for further alerts that begin or end with its own.
+    fn waits(&self, joining: Joining, all: &[(String, Notification)], now: i64) -> bool {
+        let news = || all.iter().flat_map(|(_, due)| due.news_ms.iter().copied());
+        let Some((first_ms, last_ms)) = news().min().zip(news().max()) else {
+            return false;
+        };
+        let interval_ms = self.group.interval_ms();
+        let quiet_ms = QUIET_MS_MAX.min(QUIET_INTERVALS * interval_ms);
+        let may_add = |rule: &Arc<Rule>| {
+            let next_ms = self.state.rules[&rule.key].next_ms(&self.group);
+            if all.iter().any(|(key, _)| *key == rule.key) {
+                interval_ms < QUIET_MS_MAX && rule.has_several() && next_ms <= last_ms + quiet_ms
+            } else {
+                joining == Joining::OfGroup && next_ms <= last_ms && now < last_ms + OTHER_RULES_MS
+            }
+        };
+        joining != Joining::Itself
+            && (last_ms..first_ms + WAIT_MS_MAX).contains(&now)
+            && self.rules.iter().any(may_add)
     }
 
     pub(super) fn take_delivery(
@@ -44,12 +85,6 @@ impl Runner {
         outcome: Outcome,
     ) {
         let has_failed = matches!(outcome, Outcome::Failed(..));
-        let label = if outcome == Outcome::Sent {
-            "sent"
-        } else {
-            "failed"
-        };
-        metrics::counter!("watershed_notifications_total", "result" => label).increment(1);
         let job = Job::Notify(key.to_owned(), route.clone());
         let is_first = self.finish(job.clone(), has_failed) <= 1;
         let Some(state) = self.state.rules.get_mut(key) else {

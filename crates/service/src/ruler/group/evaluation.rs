@@ -19,6 +19,8 @@ const OUTBOX_MAX: usize = 2_000;
 const POINT_BYTES_MAX: usize = 2 << 20;
 /// A checkpoint waits this long for the group's other rules.
 const SETTLE_MS: i64 = 2_000;
+/// The longest time after a start in which senders are not missed.
+const RETURN_MS_MAX: i64 = 300_000;
 
 impl Runner {
     /// Returns the time of the next evaluation that is not due yet.
@@ -73,7 +75,20 @@ impl Runner {
         next_ms
     }
 
-    pub(super) fn take_evaluation(&mut self, at_ms: i64, (rule, result, took_ms): Evaluated) {
+    /// Whether an evaluation may lack events because this node was down, and senders have not yet returned.
+    fn was_down(&self, rule: &Rule, at_ms: i64) -> bool {
+        let uptime_ms = i64::try_from(self.tenant.node_started.elapsed().as_millis());
+        let started_ms = now_ms() - uptime_ms.unwrap_or(0);
+        self.edited_ms < started_ms && at_ms < started_ms + (rule.window_ms / 2).min(RETURN_MS_MAX)
+    }
+
+    pub(super) fn take_evaluation(&mut self, at_ms: i64, (rule, mut result, took_ms): Evaluated) {
+        if let (Ok(matches), true) = (
+            &mut result,
+            rule.is_of_lack() && self.was_down(&rule, at_ms),
+        ) {
+            matches.drop_new();
+        }
         let job = Job::Evaluate(rule.key.clone());
         let attempts = 1 + self.failures.get(&job).map_or(0, |(count, _)| *count);
         let has_exceeded =
