@@ -24,8 +24,8 @@ after(() => server.kill().then(close));
 
 const ago = (/** @type {number} */ hours) => new Date(Date.now() - hours * 3_600_000).toISOString();
 await server.send([
-  ...logs("old", 5, { service_name: "cart", log_level: "error", timestamp: ago(50) }),
-  ...logs("older", 2, { service_name: "cart", log_level: "error", timestamp: ago(100) }),
+  ...logs("old", 5, { service_name: "cart", log_level: "error", timestamp: ago(50), workflow_id: "import:past" }),
+  ...logs("older", 2, { service_name: "cart", log_level: "error", timestamp: ago(100), workflow_id: "import:past" }),
   ...logs("now", 4, { service_name: "mail", log_level: "error", timestamp: ago(0.01) }),
 ]);
 

@@ -13,6 +13,8 @@ const TONES = new Map(
   Object.entries({
     firing: "bad",
     failed: "bad",
+    failing: "bad",
+    silent: "warn",
     no_data: "bad",
     resumed: "bad",
     pending: "warn",
@@ -32,8 +34,12 @@ export const alertBadge = ({ no_data_since_ms, fired_at_ms }) =>
   stateBadge(no_data_since_ms ? "no_data" : fired_at_ms ? "firing" : "pending");
 
 /** An alert's value and time, in words. @param {Alert} alert */
-export function situation({ no_data_since_ms, fired_at_ms, active_at_ms, reading, value }) {
+export function situation(
+  { no_data_since_ms, fired_at_ms, active_at_ms, reading, value, annotations },
+  withSummary = false,
+) {
   const since = dateTime(no_data_since_ms ?? fired_at_ms ?? active_at_ms);
+  if (!no_data_since_ms && withSummary && annotations.summary) return `${annotations.summary}. Since ${since}`;
   if (!no_data_since_ms) return `Value ${reading || valueText(value)}, since ${since}`;
   return `No data since ${since}${reading && `. The last value was ${reading}`}`;
 }

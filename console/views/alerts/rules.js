@@ -5,6 +5,7 @@ import { count, dateTime, duration, plural } from "../../lib/format.js";
 import { link, param, watch } from "../../lib/url.js";
 import { askUntilDone } from "../../ui/ask.js";
 import { card, empty, heading, linkButton, muted } from "../../ui/parts.js";
+import { FIRST_GROUP, firstRules } from "./first.js";
 import { definitionOf, deleteGroup, loadGroups } from "./groups.js";
 import { alertBadge, eventsLink, labelBadges, noDestination, situation, spanText, stateBadge } from "./parts.js";
 import { patch } from "./patch.js";
@@ -103,7 +104,8 @@ export async function rulesPage(signal) {
   }
   watch(["q"], signal, draw);
   setTimeout(follow, REFRESH_MS);
-  return [notice, lists];
+  const offers = groups.every(({ name }) => name !== FIRST_GROUP);
+  return [notice, lists, ...(offers ? [card(firstRules("Rules for any product"))] : [])];
 }
 
 /** @param {Record<string, string>} annotations */

@@ -13,6 +13,7 @@ import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
 import { trend } from "../../ui/trend.js";
 import { template } from "../logs/template.js";
+import { failedRequests } from "./failed.js";
 import { groupPage } from "./group.js";
 import { ago, load } from "./parts.js";
 import { title } from "./title.js";
@@ -26,6 +27,7 @@ const FILTERS = {
   resolved: "Resolved",
   ignored: "Ignored",
   logged: "Only logged",
+  failed: "Failed requests",
 };
 
 /** @type {import("../../main.js").View} */
@@ -34,8 +36,13 @@ export default function errors(page, signal) {
   const list = region("card errors");
   const search = searchBox(signal, "Search: service:orders KeyError");
   page.append(toolbar("Errors", search, tabs("status", FILTERS, signal), rangePicker(signal)), list);
-  const render = (/** @type {AbortSignal} */ loading, /** @type {Show} */ show) =>
-    param("status") === "logged" ? logged(loading) : groups(loading, show);
+  const render = async (/** @type {AbortSignal} */ loading, /** @type {Show} */ show) => {
+    if (param("status") !== "failed") return param("status") === "logged" ? logged(loading) : groups(loading, show);
+    return (
+      (await failedRequests(loading)) ??
+      empty("No such requests match", "Requests that fail without an exception appear here.")
+    );
+  };
   return () => list.load([param("q"), param("status"), rangeKey()], render);
 }
 
@@ -73,8 +80,10 @@ async function groups(signal, show) {
     (part, reading) => load("errors", reading, bounds(part)),
     (some, note) => show(render(some, note) ?? heading("No errors", muted(note))),
   );
-  if (found.groups.length === 0) return nothing("errors", "true", signal);
   const first = render(found);
+  const failed = !first && !param("status") && (await failedRequests(signal));
+  if (failed) return failed;
+  if (found.groups.length === 0) return nothing("errors", "true", signal);
   if (!first) return empty("No errors have this status", "The other tabs have some.");
   // Persons take longer, so they replace a first result without them.
   show(first);

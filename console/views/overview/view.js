@@ -1,4 +1,4 @@
-/** @file The start page: firing alerts, and events, services, errors and log patterns of the time range, each leading to its view. */
+/** @file The start page: what is wrong now, and then errors, services, log patterns and events of the time range, each leading to its view. */
 
 import { TimeChart } from "../../charts/time/chart.js";
 import { byOutcome } from "../../charts/time/columns.js";
@@ -16,11 +16,13 @@ import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
 import { trend } from "../../ui/trend.js";
+import { firstRules } from "../alerts/first.js";
 import { loadGroups } from "../alerts/groups.js";
 import { alertBadge, eventsLink, labelBadges, situation } from "../alerts/parts.js";
 import { title } from "../errors/title.js";
 import { template } from "../logs/template.js";
 import { groupTable } from "../services/groups.js";
+import { health } from "./health.js";
 
 /** @import { Row } from "../../lib/api.js" */
 
@@ -43,7 +45,7 @@ const OF_VIEWS = {
 
 /** @type {import("../../main.js").View} */
 export default function overview(page, signal) {
-  const cards = Object.entries({ firing, volume, services, errors, logs }).map(([name, render]) => ({
+  const cards = Object.entries({ firing, health, errors, logs, services, volume }).map(([name, render]) => ({
     element: region(`card ${name}`),
     render,
   }));
@@ -70,6 +72,7 @@ const more = (label, href) => h("a", { href }, label);
 /** The alerts of now, whatever the time range is. @param {AbortSignal} signal */
 async function firing(signal) {
   const rules = (await loadGroups(signal)).groups.flatMap((group) => group.rules);
+  if (rules.length === 0) return firstRules("No rule watches this product");
   const all = rules.flatMap((rule) => rule.alerts).filter((alert) => alert.fired_at_ms);
   const failing = rules.filter((rule) => rule.error).length;
   return (
@@ -83,7 +86,7 @@ async function firing(signal) {
         table(all.toSorted((a, b) => b.active_at_ms - a.active_at_ms).slice(0, ROWS_MAX), [
           { title: "State", cell: alertBadge },
           { title: "Alert", cell: ({ labels }) => h("div", "row", labels.alertname, labelBadges(labels)) },
-          { title: "Situation", cell: situation },
+          { title: "Situation", cell: (alert) => situation(alert, true) },
           { title: "Open", wideOnly: true, cell: (alert) => eventsLink(alert.link) },
         ]),
     ]
@@ -149,7 +152,7 @@ async function services(signal) {
   const shown = groups.toSorted((a, b) => isFailing(b) - isFailing(a)).slice(0, ROWS_MAX);
   return (
     groups.length > 0 && [
-      heading("Services", more(`All ${groups.length} and their map`, link("services"))),
+      heading("Services", more("All services and their map", link("services"))),
       groupTable(shown, [], ""),
     ]
   );

@@ -15,6 +15,7 @@ import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { groupTable, serviceEnvironment, serviceSearch } from "./groups.js";
 import { serviceMap } from "./map.js";
+import { statuses } from "./statuses.js";
 
 /** @import { Row } from "../../lib/api.js" */
 /** @import { Range } from "../../lib/time.js" */
@@ -49,6 +50,8 @@ export default function services(page, signal) {
       if (now.groups.length === 0) return [card(await nothing("requests", "is_request", loading)), processes];
       const map = region("card");
       map.load([], async (mapping) => !service && serviceMap(now.groups, queryOf(range), mapping));
+      const byStatus = region("card statuses");
+      byStatus.load([], async (signal) => service && statuses(serviceSearch(service), signal));
       const title = `${now.groups_omitted > 0 ? `The busiest ${now.groups.length}` : "Requests"} by ${service ? "operation" : "service"}`;
       const notes = [
         now.groups.some((row) => row.requests > row.spans) && "Estimated from sampled traces",
@@ -57,6 +60,7 @@ export default function services(page, signal) {
       return [
         h("div", "trends", trends(now, before, range, cursor)),
         card(heading(title, muted(notes.filter(Boolean).join(" · "))), groupTable(now.groups, before.groups, service)),
+        byStatus,
         map,
         processes,
       ];
