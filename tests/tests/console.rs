@@ -27,6 +27,11 @@ fn figures() {
 }
 
 #[test]
+fn health() {
+    run("health");
+}
+
+#[test]
 fn hostile() {
     run("hostile");
 }
@@ -147,6 +152,11 @@ mod long {
     #[test]
     fn desk_sentry() {
         run("desk-sentry");
+    }
+
+    #[test]
+    fn drills() {
+        run("drills");
     }
 
     #[test]

@@ -57,6 +57,11 @@ fn bugs_upgrade() {
 }
 
 #[test]
+fn drills_replay() {
+    run("drills-replay");
+}
+
+#[test]
 fn logic() {
     run("logic");
 }

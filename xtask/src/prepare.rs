@@ -12,7 +12,9 @@ use std::process::Command;
 
 use anyhow::Context as _;
 
-use unpacked::{ALERTMANAGER, JAEGER, NGINX, NODE_22, POSTGRESQL, PROMETHEUS, SEAWEEDFS, VALKEY};
+use unpacked::{
+    ALERTMANAGER, JAEGER, NGINX, NODE_22, POSTGRESQL, PROMETHEUS, SEAWEEDFS, TRAEFIK, VALKEY,
+};
 
 const NEXTEST: &str = "cargo-nextest@0.9.143";
 const UV: &str = "uv==0.13.15";
@@ -38,7 +40,7 @@ pub(crate) fn task(root: &Path, flags: impl Iterator<Item = String>) -> anyhow::
 pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
     let folder = target(root).join("foreign");
     // `test` finds and reports the programs that remain missing.
-    let long = [NGINX, JAEGER, VALKEY].into_iter().filter(|_| all);
+    let long = [NGINX, JAEGER, TRAEFIK, VALKEY].into_iter().filter(|_| all);
     let servers = [PROMETHEUS, ALERTMANAGER, NODE_22, POSTGRESQL]
         .into_iter()
         .chain(long);
@@ -52,14 +54,10 @@ pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
         .context("the tests' S3 server comes from conda-forge: put micromamba on the PATH")?;
     python(root)?;
     if all {
-        environment(
-            &root.join("tests/foreign/requirements-debezium.txt"),
-            &folder.join("debezium"),
-        )?;
-        environment(
-            &root.join("tests/foreign/requirements-clickhouse.txt"),
-            &folder.join("clickhouse"),
-        )?;
+        for name in ["debezium", "clickhouse", "site"] {
+            let pins = root.join(format!("tests/foreign/requirements-{name}.txt"));
+            environment(&pins, &folder.join(name))?;
+        }
         for name in ["azurite", "bundlers"] {
             let pins = root.join("tests/foreign").join(name).join("package.json");
             node(&pins, &folder.join(name))?;

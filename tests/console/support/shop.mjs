@@ -1,35 +1,13 @@
 /** @file Runs a copy of `examples/shop` as its README says, with the packages that `cargo xtask prepare` installed. */
 import { execFile } from "node:child_process";
-import { chownSync, cpSync, mkdtempSync, rmSync, symlinkSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { cpSync, symlinkSync } from "node:fs";
 import { basename, join } from "node:path";
 import { promisify } from "node:util";
+import { startDatabase } from "./database.mjs";
 import { start } from "./programs.mjs";
-import { freeAddress, ROOT, TARGET, temporaryFolder } from "./server.mjs";
+import { ROOT, TARGET, temporaryFolder } from "./server.mjs";
 
-const POSTGRESQL = "/usr/lib/postgresql/15/bin";
 const run = promisify(execFile);
-
-async function startDatabase() {
-  const cwd = mkdtempSync(join(tmpdir(), "watershed-postgres-"));
-  process.on("exit", () => rmSync(cwd, { recursive: true, force: true, maxRetries: 5 }));
-  // PostgreSQL refuses to run as root.
-  const user = process.getuid?.() === 0 ? ["postgres"] : [];
-  const [uid, gid] = await Promise.all(
-    ["-u", "-g"].map(async (flag) => Number((await run("id", [flag, ...user])).stdout)),
-  );
-  chownSync(cwd, uid, gid);
-  const options = { cwd, uid, gid };
-  await run(
-    join(POSTGRESQL, "initdb"),
-    "-D data -U postgres -A trust -E UTF8 --locale=C --no-sync".split(" "),
-    options,
-  );
-  const [host, port] = (await freeAddress()).split(":");
-  const words = ["-D", "data", "-F", "-h", host, "-p", port, "-k", ""];
-  const { stop } = await start(join(POSTGRESQL, "postgres"), words, /ready to accept connections/, options);
-  return { url: `postgresql://postgres@${host}:${port}/postgres`, stop: () => stop("SIGQUIT") };
-}
 
 /** Copies a folder of `examples`, and links the packages that were installed under its name. @param {string} example */
 function copy(example) {
@@ -46,9 +24,7 @@ export async function startShop(server) {
   const database = await startDatabase();
   const { cwd, PATH } = copy("shop");
   const env = { PATH, TELEMETRY_URL: server.http, DATABASE_URL: database.url };
-  await run(join(POSTGRESQL, "psql"), ["--no-psqlrc", "-v", "ON_ERROR_STOP=1", "-f", "schema.sql", database.url], {
-    cwd,
-  });
+  await database.psql(["-f", "schema.sql"], { cwd });
   const services = await start("bash", ["run.sh"], /^SHOP_URL=(.+)/, { cwd, env });
   return {
     /** @param {...string} words of `drive.mjs` */

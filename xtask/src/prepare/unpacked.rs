@@ -47,6 +47,12 @@ pub(crate) const JAEGER: Unpacked = Unpacked {
     source: Source::CondaForge("jaeger-query=1.31.0", false),
     program: "bin/jaeger-query",
 };
+/// The proxy of the drills.
+pub(crate) const TRAEFIK: Unpacked = Unpacked {
+    name: "traefik",
+    source: Source::CondaForge("traefik=3.7.1", false),
+    program: "bin/traefik",
+};
 /// The queue of the shop's support desk.
 pub(crate) const VALKEY: Unpacked = Unpacked {
     name: "valkey",

@@ -40,7 +40,7 @@ const NEED_CHROMIUM: &str = "test(#console::*)
 const NEED_POSTGRESQL: &str = "test(#access::channel_binding::*) | test(#senders::databases::*)
     | test(#ingest::long::shop::*) | test(#ingest::long::debezium::*) | test(#ingest::postgres::*)
     | test(#ingest::pump::*) | test(#reading::postgres::*)
-    | test(=console::connect) | test(=console::long::shop)
+    | test(=console::connect) | test(=console::long::shop) | test(=console::long::drills)
     | test(=limits::requests::postgres_inserts_no_more_than_its_limit)
     | test(=access::tls::pump_follows_sslmode_and_sends_with_key_over_tls)";
 const NEED_JAVA: &str = "test(#ingest::long::debezium::*) | test(#ingest::long::debezium_mysql::*)
@@ -117,6 +117,7 @@ pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
     add(unpacked::ALERTMANAGER.name, reason, NEED_ALERTMANAGER);
     let long = [
         (unpacked::NGINX, "test(=console::long::proxy)"),
+        (unpacked::TRAEFIK, "test(=console::long::drills)"),
         (
             unpacked::VALKEY,
             "test(=console::long::desk) | test(=console::long::desk_sentry)",
