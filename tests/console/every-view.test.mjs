@@ -44,8 +44,14 @@ async function open(view, values) {
   if (view === "compare") await press(page, "Select the slowest 5%");
 }
 
-/** Without what changes with the clock. */
-const content = async () => (await page.locator("main").innerText()).replace(/just now|\d+ min ago/g, "");
+/** Without what changes with the clock. `health.test.mjs` has the cards of Overview that are of now. */
+async function content() {
+  const all = await page.locator("main").evaluate((main) => {
+    for (const card of main.querySelectorAll(".overview > :is(.firing, .health)")) card.replaceChildren();
+    return main.innerText;
+  });
+  return all.replace(/just now|\d+ min ago/g, "");
+}
 
 /** The content of the pages that the environment filters, while the demo's is the only one. */
 const ofProduction = new Map();

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { createServer } from "node:http";
 import { text } from "node:stream/consumers";
 import { after, test } from "node:test";
-import { isError } from "../../console/lib/event.js";
+import { isError, PAYLOADS } from "../../console/lib/event.js";
 import { click, press, settled, startBrowser, visit } from "./support/browser.mjs";
 import { callTool, everyWay, preview, runPanels } from "./support/figures.mjs";
 import { settingsFile } from "./support/receivers.mjs";
@@ -103,7 +103,7 @@ await server.send([
   }),
   { event_type: "snippet", event_name: "fetch", session_id: "s2", http_status: 404, timestamp: at(2100) },
   ...["One", "Two", "Two"].map((type, n) => failure(type, n, { service_name: "mail" })),
-  failure("Old", -3 * 86_400_000),
+  failure("Old", -3 * 86_400_000, { workflow_id: "import:past" }),
   ...[1, 2].map((n) => ({
     event_type: "log",
     event_name: "l",
@@ -288,9 +288,19 @@ test("groups are merged and separated, and have one status", async () => {
 });
 
 test("the preview of a measure has each evaluation of a week, with the value of the live rule", async () => {
+  // As imported ones, the spans count at their own times.
+  const past = { json: (path, body) => server.json(path, body, { "x-scope-orgid": "past" }) };
+  const copies = (await server.sql("SELECT * FROM events WHERE service_name = 'worker'")).map(
+    ({ ns: _, _shard, _seq, ...event }) => {
+      for (const name of PAYLOADS) event[name] &&= JSON.parse(event[name]);
+      return { ...event, workflow_id: "import:past" };
+    },
+  );
+  await past.json("/v1/native", copies);
   const rule = { measure: "error_rate", search: "service:worker", window: "15s", above: "13%" };
-  const { alerts, step_ms, warnings } = await preview(server, rule, "since=7d", "10s");
-  assert.deepEqual([step_ms, warnings, alerts.length > 0], [10_000, [], true]);
+  const { alerts, step_ms, warnings } = await preview(past, rule, "since=7d", "10s");
+  assert.deepEqual([step_ms, warnings.length, alerts.length > 0], [10_000, 1, true]);
+  assert.match(warnings[0], /^imported events/);
   for (const measure of ["error_rate", "latency_p95", "request_rate", "exceptions"]) {
     for (let end = 8100; end < 50_000; end += 12_000) {
       // A test starts at a whole second.
@@ -302,7 +312,7 @@ test("the preview of a measure has each evaluation of a week, with the value of 
       });
       const below = { error_rate: "101%", latency_p95: "1000s" }[measure] ?? 1e6;
       const tested = await preview(
-        server,
+        past,
         { ...rule, measure, above: undefined, below, for: "6s" },
         `from=${iso(6000)}&to=${iso(0)}`,
         "2s",
@@ -329,7 +339,7 @@ test("a chart in percent becomes a sentence, whose message has the value, the th
   await field("team").check();
   await page.getByRole("button", { name: "Save" }).click();
   await eventually(() => assert(messages.length > 0));
-  assert.match(messages[0], /The error rate of service_name:worker is 9\.615%, above 5%/);
+  assert.match(messages[0], /Over 1 hour, the error rate of worker was 9\.615%, above 5%/);
   await page.goto(`${server.http}${/\/console\/[^|]+/.exec(messages[0])?.[0].replaceAll("&amp;", "&")}`);
   await settled(page);
   assert.equal(await page.locator("ws-list [role=option]").count(), 5);

@@ -32,7 +32,7 @@ await server.send([
   ...requests("scanned", 10, -9, 404, { outcome: "error", error_type: "Http404", error_message: "no page" }),
   ...requests("quiet", 200, 150, 200),
   { event_type: "metric", event_name: "up", service_name: "quiet", timestamp: new Date(at(-4)).toISOString() },
-  ...requests("job", 30, 29, 500, {}),
+  ...requests("job", 30, 29, 500, { resource_ns: "night" }),
 ]);
 await server.json("/v1/native", requests("foreign", 3, 0, 500), { "x-scope-orgid": "other" });
 
@@ -46,12 +46,14 @@ test("Overview has the failing and the silent services with their times, and the
   const rows = await page.locator(".health tbody tr").allInnerTexts();
   const expected = [
     `failing proxy Failing since ${await time(90)}. 100% of`,
-    `failing job Failing since ${await time(30)}. 100% of 1 `,
+    `failing jobnight Failing since ${await time(30)}. 100% of 1 `,
     `silent cms Silent since ${await time(91)}`,
   ];
   for (const [index, start] of expected.entries())
     assert(rows[index].replace(/\s+/g, " ").trim().startsWith(start), rows[index]);
   assert.match(await page.locator(".overview > *").last().getAttribute("class"), /volume/);
+  await visit(page, server, "overview", { environment: "night" });
+  assert.equal(await text(".health h2"), "1 service failing");
 });
 
 test("a service has its requests by status, and its errors lead to failures without an exception", async () => {
