@@ -89,16 +89,20 @@ test("statuses, merges, links and rules pass on to the stored bugs, and to no la
   await call(`errors/${old.script}/status`, { status: "ignored" });
   await node.stop();
 
+  const restartedAt = Date.now();
   node = await startServer({ data_dir });
   const later = [...events, bug("fresh", "check"), bug("rare", "gone")];
   await capture(node, "default", [...later.map((event) => ({ ...event, minutes: 2 })), bug("list", "query")]);
   Object.assign(expected, { list: "regressed", late: "ignored", fresh: "open", rare: "ignored" });
   assert.deepEqual(await states(), expected);
+  // All events have just arrived, so the window begins after the earlier ones.
+  const at = Math.ceil(Date.now() / 1000 + 1) * 1000;
   const rules = [
-    { alert: "New", errors: "new", window: "30m" },
+    { alert: "New", errors: "new", window: `${at - restartedAt}ms` },
     { alert: "Named", measure: "exceptions", search: `error_fingerprint:${old.check}`, window: "30m", above: 3 },
   ];
-  const tested = await call("rules/test?since=1s", { groups: [{ name: "g", rules }] });
+  const [from, to] = [at, at + 1000].map((ms) => new Date(ms).toISOString());
+  const tested = await call(`rules/test?from=${from}&to=${to}`, { groups: [{ name: "g", interval: "1s", rules }] });
   assert.deepEqual(
     tested.rules.map((rule) => rule.alerts.length),
     [1, 1],

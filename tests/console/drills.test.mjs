@@ -12,7 +12,7 @@ import { after, test } from "node:test";
 import { setTimeout as pause } from "node:timers/promises";
 import { brotliCompressSync, constants, gunzipSync } from "node:zlib";
 import { startBrowser, visit } from "./support/browser.mjs";
-import { firstRules, judge, moved, nameOf, RECORDING, WINDOW_MS } from "./support/drills.mjs";
+import { firstRules, judge, moved, nameOf, RECORDING, timesOf, WINDOW_MS } from "./support/drills.mjs";
 import { settingsFile, startWebhookAndMail } from "./support/receivers.mjs";
 import { eventually, listen, ROOT, startServer, TARGET, temporaryFolder } from "./support/server.mjs";
 import { startSite } from "./support/site.mjs";
@@ -225,11 +225,11 @@ drill("an exporter delivers ten minutes late", [PROXY, CMS, ERROR], async () => 
   await eventually(() => assert(site.responses().filter(({ at, status }) => at > from && status >= 500).length > 8));
   await renameTable("away", "wagtailcore_pageviewrestriction");
   await pause(3000);
-  const late = moved(Buffer.concat(held), Date.now(), -600_000);
-  const arrival = Date.now();
+  const spans = Buffer.concat(held);
+  const late = moved(spans, timesOf(spans, from), -600_000);
   held = undefined;
   await deliver("/v1/traces", late);
-  requests.findLast(({ body }) => body === late).body = moved(late, arrival, 600_000);
+  requests.findLast(({ body }) => body === late).body = spans;
   await reported([PROXY, CMS, ERROR]);
   const { generatorURL } = notified().findLast(({ name }) => name === CMS);
   const found = await server.request(

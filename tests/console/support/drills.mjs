@@ -33,16 +33,24 @@ export function judge({ name, from, to, began = to, recovered = from, expected }
 }
 
 /**
- * A request of OTLP with its times moved. They are the fields of 64 bits whose nanoseconds are within a day of `around`.
- * @param {Buffer} body @param {number} around @param {number} ms
+ * The times in a request of OTLP: the fields of 64 bits whose nanoseconds are within a day of `around`.
+ * @param {Buffer} body @param {number} around
  */
-export function moved(body, around, ms) {
-  const [copy, FIXED64] = [Buffer.from(body), 1];
-  for (let at = 1; at + 8 <= copy.length; at++) {
-    if ((copy[at - 1] & 7) !== FIXED64 || Math.abs(copy.readUInt32LE(at + 4) * 4294.967296 - around) > 86_400_000)
-      continue;
-    copy.writeBigUInt64LE(copy.readBigUInt64LE(at) + BigInt(ms) * 1_000_000n, at);
+export function timesOf(body, around) {
+  const [all, FIXED64] = [[], 1];
+  for (let at = 1; at + 8 <= body.length; at++) {
+    if ((body[at - 1] & 7) !== FIXED64) continue;
+    const ms = body.readUInt32LE(at + 4) * 4294.967296;
+    if (Math.abs(ms - around) > 86_400_000) continue;
+    all.push({ at, ms });
     at += 8;
   }
+  return all;
+}
+
+/** @param {Buffer} body @param {{ at: number }[]} times @param {number} ms */
+export function moved(body, times, ms) {
+  const copy = Buffer.from(body);
+  for (const { at } of times) copy.writeBigUInt64LE(copy.readBigUInt64LE(at) + BigInt(ms) * 1_000_000n, at);
   return copy;
 }

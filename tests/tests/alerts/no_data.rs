@@ -33,7 +33,7 @@ fn rules() -> Vec<Value> {
         json!({ "alert": "Rate", "measure": "error_rate", "above": "5%" }),
         json!({ "alert": "Slow", "measure": "latency_p95", "above": "1s" }),
         json!({ "alert": "Failed", "measure": "failed_requests", "above": 1 }),
-        json!({ "alert": "Errors", "search": "is_error:true", "above": 1 }),
+        json!({ "alert": "Errors", "search": "is_error:true", "above": 1, "notify": ["hook", "chat"] }),
         json!({ "alert": "Sql", "sql": sql, "by": [] }),
         json!({ "alert": "Few", "measure": "requests", "below": 2 }),
         json!({ "alert": "Silent", "search": "is_request:true", "absent": true, "lookback": "6s" }),
@@ -41,7 +41,7 @@ fn rules() -> Vec<Value> {
         json!({ "alert": "RateOfVersion", "measure": "error_rate", "above": "5%", "by": versions }),
         json!({ "alert": "SilentVersion", "search": "is_request:true", "absent": true, "lookback": "6s", "by": versions }),
     ];
-    let defaults = json!({ "by": "service_name", "window": "3s", "notify": ["hook", "chat"] });
+    let defaults = json!({ "by": "service_name", "window": "3s", "notify": "hook" });
     Vec::from(rules.map(|rule| with(defaults.clone(), rule)))
 }
 
@@ -191,7 +191,10 @@ async fn end_of_the_data_is_no_recovery_for_any_kind_of_rule() {
         .await;
     assert_eq!(node.client.alerts().dismiss(off).await.unwrap(), 0);
     let chats = || Value::from(receiver.received("chat")).to_string();
-    until("the chat has the end", async || chats().contains("*ended*")).await;
+    until("the chat has the end", async || {
+        chats().contains("[ENDED] Errors")
+    })
+    .await;
     assert_contains(&chats(), "*no data*");
 }
 

@@ -101,7 +101,8 @@ fn upgrade_keeps_statuses_and_links_and_finds_no_new_error() {
         &format!("errors/{}/status", current[2]),
         &json!({"status": "open"}),
     );
-    post(&node, "native", &failures(chrono::Utc::now()));
+    let again = chrono::Utc::now();
+    post(&node, "native", &failures(again));
     let (states, _) = groups(&node, "1h");
     assert_eq!(
         states,
@@ -112,8 +113,13 @@ fn upgrade_keeps_statuses_and_links_and_finds_no_new_error() {
             "Panic open false"
         ]
     );
-    let rules = json!({"groups": [{"name": "g", "rules": [{"alert": "New", "errors": "new"}]}]});
-    let tested = post(&node, "rules/test?since=2m", &rules);
+    // All events have just arrived, so the window begins after the earlier ones.
+    let at = chrono::Utc::now().timestamp() + 2;
+    let window = format!("{}ms", at * 1000 - again.timestamp_millis());
+    let rule = json!({"alert": "New", "errors": "new", "window": window});
+    let rules = json!({"groups": [{"name": "g", "interval": "1s", "rules": [rule]}]});
+    let [from, to] = [at, at + 1].map(|seconds| crate::alerts::node::time(seconds * 1000));
+    let tested = post(&node, &format!("rules/test?from={from}&to={to}"), &rules);
     assert_eq!(
         (&tested["rules"][0]["alerts"], &tested["rules"][0]["error"]),
         (&json!([]), &json!(""))
