@@ -46,7 +46,7 @@ test("Overview has the failing and the silent services with their times, and the
   const rows = await page.locator(".health tbody tr").allInnerTexts();
   const expected = [
     `failing proxy Failing since ${await time(90)}. 100% of`,
-    `failing jobnight Failing since ${await time(30)}. 100% of 1 `,
+    `failing job in night Failing since ${await time(30)}. 100% of 1 `,
     `silent cms Silent since ${await time(91)}`,
   ];
   for (const [index, start] of expected.entries())

@@ -1,6 +1,7 @@
 /**
  * @file Writes the screenshots of the docs: `node tests/console/screenshots.mjs URL [FOLDER]`. Needs pngquant.
- * The node at URL has the events of `examples/shop`: `visitors`, then `load` and `coupons`, with `watershed cdc postgres`.
+ * The node at URL has the events of `examples/shop`: `visitors`, then `load` and `coupons`, with `watershed cdc postgres`
+ * and the first rules.
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";

@@ -85,7 +85,7 @@ export async function health(signal) {
 /** @param {Row} row */
 const service = ({ name, environment }) => [
   h("a", { href: link("services", { id: name, in: environment }) }, swatch(name)),
-  environment && h("span", "place muted", environment),
+  environment && muted(` in ${environment}`),
 ];
 
 /** @param {Row} row @param {number} from @param {AbortSignal} signal */
