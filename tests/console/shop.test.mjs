@@ -73,11 +73,16 @@ test("its alert reaches Alertmanager, a webhook and a mailbox, leads to the even
   await rows(page).filter({ hasText: "KeyError" }).first().waitFor();
 
   await press(page, "Alerts");
-  await page.getByText("No active alerts").waitFor();
+  // Only other events show that the shop has recovered, and not stopped.
+  await eventually(async () => {
+    await shop.drive("load", "3");
+    assert(await page.getByText("No active alerts").isVisible());
+  });
   await eventually(async () => {
     assert.deepEqual(await manager.alerts(), []);
     assert.match(newest(), /^resolved,.*resolved.*UnknownCoupons/i);
     await visit(page, server, "alerts", { tab: "history" });
-    assert.deepEqual((await page.locator("td > .badge").allInnerTexts()).slice(0, 2), ["resolved", "firing"]);
+    const states = (await page.locator("td > .badge").allInnerTexts()).filter((state) => state !== "no data");
+    assert.deepEqual(states.slice(0, 2), ["resolved", "firing"]);
   });
 });

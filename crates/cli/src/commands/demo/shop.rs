@@ -76,9 +76,13 @@ pub(super) async fn send(client: &Client, visitors: u64) -> Result<u64, Failure>
 }
 
 async fn flush(client: &Client, events: &mut Vec<Value>) -> Result<u64, Failure> {
-    let (native, replay): (Vec<_>, Vec<_>) = events
+    let (mut native, replay): (Vec<_>, Vec<_>) = events
         .drain(..)
         .partition(|event| event.get("event_type").is_some());
+    // They are history, so rules must not count them at their arrival.
+    for event in &mut native {
+        event["workflow_id"] = "import:demo".into();
+    }
     let mut sent = 0;
     for (path, records) in [("/v1/native", native), ("/v1/replay", replay)] {
         if !records.is_empty() {
