@@ -56,7 +56,13 @@ provider.use(async (context, next) => {
     context.redirect(url.href);
   }
 });
-providerServer.on("request", provider.callback());
+const [answer, used] = [provider.callback(), new WeakSet()];
+// As if the provider closed an idle connection just as a node uses it again.
+providerServer.on("request", (request, response) => {
+  if (used.has(request.socket) && ["/token", "/me"].includes(request.url)) return request.socket.destroy();
+  used.add(request.socket);
+  answer(request, response);
+});
 
 const config = join(temporaryFolder(), "watershed.toml");
 const settings = (more = "") => `[oidc]

@@ -143,7 +143,9 @@ impl Provider {
         url: &str,
     ) -> anyhow::Result<reqwest::RequestBuilder> {
         let client = || async {
-            let builder = reqwest::Client::builder().timeout(DEADLINE);
+            // The provider may close an idle connection just as it is used, and a code works only once.
+            let builder = reqwest::Client::builder().pool_max_idle_per_host(0);
+            let builder = builder.timeout(DEADLINE);
             builder.redirect(reqwest::redirect::Policy::none()).build()
         };
         Ok(self
