@@ -22,7 +22,7 @@ export function pathInEnvironment(path) {
   if (!param("environment")) return path;
   const [name, text] = path.split("?");
   const query = new URLSearchParams(text);
-  if (/^(services(\/map)?|search\/traces)$/.test(name)) query.set("environment", param("environment"));
+  if (/^(services(\/map|\/health)?|search\/traces)$/.test(name)) query.set("environment", param("environment"));
   else if (/^(errors(\/\w+)?|logs\/patterns|outliers|web-vitals|persons)$/.test(name) && !query.has("who"))
     query.set("q", inEnvironment(query.get("q") ?? ""));
   else return path;

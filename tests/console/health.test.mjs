@@ -56,6 +56,25 @@ test("Overview has the failing and the silent services with their times, and the
   assert.equal(await text(".health h2"), "1 service failing");
 });
 
+test("a small service among many is missed too, and neither other tenants nor erased events count", async () => {
+  const tenant = { "x-scope-orgid": "many" };
+  const busy = Array.from({ length: 600 }, (_, n) => requests(`busy${n}`, 0, -2, 200)).flat();
+  const own = { workflow_id: "import:past", actor_id: "ann" };
+  await server.json("/v1/native", [...busy, ...requests("small", 61, 60, 200, own)], tenant);
+  await server.json("/v1/native", requests("hers", 0, -4, 500, own), tenant);
+  const report = async () => {
+    const { services, problems } = await server.json(
+      `/v1/services/health?to=${new Date(at(-2)).toISOString()}`,
+      undefined,
+      tenant,
+    );
+    return [services, ...problems.map(({ state, name }) => `${state} ${name}`)];
+  };
+  assert.deepEqual(await report(), [602, "failing hers", "silent small"]);
+  await server.cli("lake", "delete", "--tenant", "many", "--actor", "ann");
+  assert.deepEqual(await report(), [600]);
+});
+
 test("a service has its requests by status, and its errors lead to failures without an exception", async () => {
   await visit(page, server, "services", { id: "scanned", ...HOUR });
   assert.match(await text(".statuses"), /200\s+Success\s+10\s+50%\s+404\s+Mistake of the client\s+10\s+50%/);

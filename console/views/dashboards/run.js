@@ -3,7 +3,7 @@
 import { incomplete, request } from "../../lib/api.js";
 import { isWritten, panelInEnvironment } from "../../lib/environment.js";
 import { lines } from "../../lib/stream.js";
-import { bounds, zoneName } from "../../lib/time.js";
+import { bounds, currentRange, zoneName } from "../../lib/time.js";
 import { param } from "../../lib/url.js";
 
 /** @import { Data, Panel } from "./model.js" */
@@ -34,6 +34,23 @@ export async function* runInEnvironment(panels, inputs, signal) {
       result.data?.warnings.push("The chosen environment does not apply to SQL and PromQL.");
     yield result;
   }
+}
+
+/**
+ * The total of each series of a query in the current range and environment, the largest first.
+ * @param {import("./model.js").Query} query @param {AbortSignal} signal
+ */
+export async function totals(query, signal) {
+  for await (const { data, error } of runInEnvironment(
+    [{ display: "table", query }],
+    { range: currentRange() },
+    signal,
+  )) {
+    if (!data) throw new Error(error);
+    const rows = data.series.map(({ labels, points, events }) => ({ labels, events, value: points[0][1] ?? 0 }));
+    return { rows: rows.sort((a, b) => b.value - a.value), isCut: data.warnings.length > 0 };
+  }
+  return incomplete();
 }
 
 /** Fails if the server cannot read the panels or the variables. @param {unknown[]} panels @param {Record<string, string>} [variables] */

@@ -12,6 +12,7 @@ mod analytics;
 mod draw;
 pub mod errors;
 mod exact;
+pub mod health;
 mod largest;
 mod map;
 pub mod measures;

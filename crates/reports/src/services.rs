@@ -104,7 +104,7 @@ pub(crate) fn in_steps(scope: &Scope, step_us: i64) -> String {
 }
 
 /// The division of a time range into round steps.
-struct Steps {
+pub(crate) struct Steps {
     first_us: i64,
     step_us: i64,
     /// The step of the statement, which divides `step_us`.
@@ -113,7 +113,7 @@ struct Steps {
 }
 
 impl Steps {
-    fn of(scope: &Scope) -> Self {
+    pub(crate) fn of(scope: &Scope) -> Self {
         let least_s = (scope.to_us - scope.from_us) / BUCKETS_MAX / 1_000_000;
         let round = STEPS_S.into_iter().find(|step_s| *step_s >= least_s);
         let step_us = round.unwrap_or((least_s / 86_400 + 1) * 86_400) * 1_000_000;
@@ -136,7 +136,16 @@ impl Steps {
         self.first_us.min(0)
     }
 
-    fn numbers(&self) -> Range<i64> {
+    pub(crate) fn start_us(&self, number: i64) -> i64 {
+        self.origin_us() + number * self.step_us
+    }
+
+    /// From the steps of the statement to these.
+    pub(crate) fn coarsen(&self, tallies: Tallies) -> Tallies {
+        tallies.coarser(self.step_us / self.counted_us)
+    }
+
+    pub(crate) fn numbers(&self) -> Range<i64> {
         let first = (self.first_us - self.origin_us()) / self.step_us;
         first..first + self.count
     }
@@ -160,7 +169,7 @@ impl Report {
             tallies.merge(&more.map_err(|error| ArrowError::JsonError(error.to_string()))?);
         }
         let steps = Steps::of(scope);
-        let tallies = tallies.coarser(steps.step_us / steps.counted_us);
+        let tallies = steps.coarsen(tallies);
         let mut groups = tallies.groups;
         groups.sort_by(|(a, _), (b, _)| a.cmp(b));
         // The bits of positive numbers have their order.
@@ -179,7 +188,7 @@ impl Report {
             }
         });
         let series = steps.numbers().map(|bucket| {
-            let at_us = steps.origin_us() + bucket * steps.step_us;
+            let at_us = steps.start_us(bucket);
             let covered_us = (at_us + steps.step_us).min(scope.to_us) - at_us.max(scope.from_us);
             Point {
                 at: time(at_us),

@@ -82,6 +82,7 @@ pub use watershed_query::{
     Watch, function_names, request_threads,
 };
 pub use watershed_reports::errors::{ErrorDetails, ErrorGroups, ErrorStatus};
+pub use watershed_reports::health::Health as ServiceHealth;
 pub use watershed_reports::outliers::Outliers;
 pub use watershed_reports::patterns::LogPatterns;
 pub use watershed_reports::people::{Persons, PersonsWanted, Session as SessionSummary};

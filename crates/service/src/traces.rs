@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::Serialize;
 use watershed_access::{Caller, Refusal};
 use watershed_reports::services::{self, Report};
-use watershed_reports::whole;
+use watershed_reports::{Reader, whole};
 use watershed_schema::Column;
 use watershed_supervision::boxed;
 use watershed_traces::list::{Listing, Sort};
@@ -36,6 +36,15 @@ impl Service {
         let mut reading = Reading::new(self, caller);
         let bins = reading.table(Some(services::sql(&scope))).await?;
         reading.respond(move || json(&Report::of(&scope, &bins).map_err(refusal)?))
+    }
+
+    /// The services of the scope's environment that fail or are silent at its end, as JSON.
+    #[boxed]
+    pub async fn service_health(&self, caller: &Caller, scope: Scope) -> Result<Bytes, Refusal> {
+        let run =
+            |reader: Reader| async move { reader.health(scope.to_us, &scope.environment).await };
+        let health = self.report(caller, run).await?;
+        Reading::new(self, caller).respond(move || json(&health))
     }
 
     /// The calls between services, as JSON.

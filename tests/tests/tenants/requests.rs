@@ -45,6 +45,8 @@ const FAIL_ON_OTHERS: [&str; 9] = [
     "CASE WHEN service_name = 'shop' OR service_name IS NULL THEN true ELSE CAST(id AS INT) = 1 END",
 ];
 const FAILS_ON_OWN: &str = "CAST(outcome_reason AS INT) = 1";
+const SEEN_LATE: &str =
+    "_is_seen(timestamp, ingested_at, workflow_id, 0, 1767225600000000, 4102444800000000)";
 /// Bounds, Bloom filters or constant columns skip the tenant's files for these, unless they are shared.
 const TRUE_FOR_OTHERS: [&str; 10] = [
     "has_word(log_message, 'Purchase')",
@@ -98,6 +100,11 @@ pub(crate) fn known() -> Vec<Request> {
         format!("SELECT count(*) FROM events WHERE {FAILS_ON_OWN} AND http_status >= 7070"),
         format!("SELECT count(*) FROM events WHERE {FAILS_ON_OWN} AND lower(http_path) = '/'"),
         "SELECT count(*) FROM events".to_owned(),
+        // Rules see the events at their arrival.
+        format!("SELECT count(*), max(service_version) FROM events WHERE {SEEN_LATE}"),
+        format!(
+            "SELECT count(*) FROM events WHERE {SEEN_LATE} AND {FAILS_ON_OWN} AND actor_id = 'u9'"
+        ),
         "SELECT * FROM promql('sum(count_over_time(View[3d]))', '2025-03-03')".to_owned(),
         "SELECT person_id, person FROM events WHERE actor_id IS NULL".to_owned(),
         "SELECT * FROM persons ORDER BY person_id".to_owned(),
@@ -114,6 +121,7 @@ pub(crate) fn known() -> Vec<Request> {
         Request::Get("/v1/fields?from=2025-01-01T00:00:00Z".to_owned()),
         Request::Get("/v1/search?columns=id&q=person_id:u0+OR+http_path:*".to_owned()),
         Request::Get("/v1/services?from=2025-01-01&to=2025-12-31".to_owned()),
+        Request::Get("/v1/services/health?to=2025-03-01T12:00:00Z".to_owned()),
         Request::Get("/v1/services/map?from=2025-01-01&to=2025-12-31".to_owned()),
         Request::Get("/v1/search/traces?from=2025-01-01&to=2025-12-31".to_owned()),
         Request::Get(format!("/v1/traces/{:032x}/tree", 1)),

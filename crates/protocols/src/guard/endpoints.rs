@@ -56,6 +56,7 @@ const TABLE: &[Endpoint] = &[
     get("/v1/traces/{id}/tree", Query),
     get("/v1/search/traces", Query),
     get("/v1/services", Query),
+    get("/v1/services/health", Query),
     get("/v1/services/map", Query),
     get("/v1/sessions/{id}", Query),
     get("/v1/search", Query),

@@ -4,8 +4,8 @@ use axum::extract::State;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use watershed_service::{
-    Refusal, ServiceMap, ServiceReport, SpanScope, TRACES_MAX, TimeRange, TraceSort, TraceSummary,
-    TraceTree,
+    Refusal, ServiceHealth, ServiceMap, ServiceReport, SpanScope, TRACES_MAX, TimeRange, TraceSort,
+    TraceSummary, TraceTree,
 };
 
 use super::events::{self, Trace};
@@ -24,6 +24,10 @@ pub(super) fn routes() -> Vec<Route> {
             .about("With `service`, the groups are its operations. The default range is the last hour (`docs/reference/traces.md`).")
             .without(&["sort", "limit", "whole"])
             .example_query("since=1h"),
+        get("/v1/services/health", health)
+            .named("getServiceHealth", "Get the services that fail or are silent")
+            .about("As for rules, late events count at their arrival (`docs/reference/console.md#overview`).")
+            .example_query("environment=production"),
         get("/v1/services/map", map)
             .named("getServiceMap", "Get the calls between services")
             .about("Both ends of a call must match the filters. The default range is the last hour.")
@@ -64,6 +68,15 @@ struct Options {
     whole: Option<bool>,
 }
 
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+struct HealthOptions {
+    /// The time of the report; now by default.
+    to: String,
+    /// Only the services of this deployment environment.
+    environment: String,
+}
+
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct TreeOptions {
@@ -97,6 +110,18 @@ async fn services(
 ) -> Result<Typed<Json<ServiceReport>>, ApiError> {
     let json = service.service_figures(&caller, options.scope()?).await?;
     Ok(Typed::encoded(json))
+}
+
+async fn health(
+    State(Context { service, .. }): State<Context>,
+    InQuery(options): InQuery<HealthOptions>,
+    caller: Authenticated,
+) -> Result<Typed<Json<ServiceHealth>>, ApiError> {
+    let mut scope = TimeRange::of("", "", &options.to, "")?.spans()?;
+    scope.environment = options.environment;
+    Ok(Typed::encoded(
+        service.service_health(&caller, scope).await?,
+    ))
 }
 
 async fn map(
