@@ -1,6 +1,8 @@
 //! A notification in the format of each kind of destination. Labels and annotations may have the
 //! text of events, so each format keeps them from being read as markup, mentions or headers.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 use watershed_alerts::{Alert, Notification, Phase};
 use watershed_documents::rfc3339;
@@ -169,7 +171,7 @@ impl Message<'_> {
         ))
     }
 
-    /// A paragraph for each of the newest alerts that fit, and the number of the others.
+    /// A paragraph for each of the newest alerts that fit, of each rule in turn, and the number of the others.
     fn paragraphs(
         &self,
         count_max: usize,
@@ -178,6 +180,11 @@ impl Message<'_> {
     ) -> Vec<String> {
         let mut alerts = Vec::from_iter(&self.notification.alerts);
         alerts.sort_by_key(|alert| std::cmp::Reverse(alert.resolved_ms.or(alert.fired_ms)));
+        let mut shown_of_rule = BTreeMap::new();
+        alerts.sort_by_cached_key(|alert| {
+            let shown = shown_of_rule.entry(alert.labels.get("alertname"));
+            *shown.and_modify(|count| *count += 1).or_insert(0)
+        });
         let (count, mut bytes) = (alerts.len(), REST_BYTES);
         let fits = |paragraph: &String| {
             bytes += paragraph.len();

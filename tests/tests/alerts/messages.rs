@@ -39,6 +39,8 @@ async fn hosts_that_fail_one_after_the_other_are_one_message() {
     for part in ["[FIRING:16]", "Host", "Service"] {
         assert_contains(subject, part);
     }
+    // The oldest alert is the only one of its rule, and so is shown.
+    assert_contains(chat["text"].as_str().unwrap(), "\n`Service`\n");
     let mut hooks = Vec::new();
     for index in 0..2 {
         let body = receiver.nth("hook", index).await["body"].take();
