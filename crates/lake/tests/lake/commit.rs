@@ -84,3 +84,30 @@ async fn filters_prune_by_hour_and_paths_stay_inside() {
         "hour=1970-01-01-02/event_type=%2E%2E%2Flog"
     );
 }
+
+/// The manifest is lost, so a filter fails exactly if it reads it.
+#[tokio::test(flavor = "multi_thread")]
+async fn rules_skip_a_manifest_of_old_events_only_long_after_its_commit() {
+    let dir = tempfile::tempdir().expect("works");
+    let writer = lake(dir.path()).await;
+    let late = request(&writer, 1, 5, 1).await;
+    writer.commit(&late).await.expect("works");
+    for file in watershed_test_support::walk(dir.path()) {
+        let name = file.file_name().expect("a file").to_string_lossy();
+        if name.ends_with(".avro") && !name.starts_with("snap-") {
+            std::fs::remove_file(&file).expect("works");
+        }
+    }
+    let pinned = lake(dir.path()).await.pin().await.expect("works");
+    let reads = async |minutes: i64| {
+        let window = FileFilter {
+            seen_from_us: Some(chrono::Utc::now().timestamp_micros() + minutes * 60_000_000),
+            ..FileFilter::default()
+        };
+        pinned.files(&window).await.is_err()
+    };
+    assert_eq!(
+        [reads(-5).await, reads(30).await, reads(61).await],
+        [true, true, false]
+    );
+}
