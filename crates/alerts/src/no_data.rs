@@ -47,6 +47,12 @@ impl Alert {
         }
     }
 
+    /// The evaluation that began or ended it. A dismissal has none, so its message waits for no other.
+    pub(crate) fn evaluated_ms(&self) -> Option<i64> {
+        let ms = self.resolved_ms.or(self.fired_ms)?;
+        Some(if self.ending == DISMISSED { 0 } else { ms })
+    }
+
     /// The time since which a firing alert has had no data.
     #[must_use]
     pub fn no_data_since_ms(&self) -> Option<i64> {

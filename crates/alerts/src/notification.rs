@@ -129,7 +129,7 @@ pub struct Notification {
     pub alerts: Vec<Alert>,
     /// The same for each attempt, also on another node.
     pub key: u64,
-    /// The times of the changes that the route does not know of.
+    /// The evaluations that made the changes which the route does not know of.
     pub news_ms: Vec<i64>,
 }
 
@@ -170,7 +170,7 @@ impl RuleState {
                 || alert.announced_no_data.contains(&route.name) != alert.no_data_ms.is_some()
         };
         let news = alerts.iter().filter(is_news);
-        let news_ms = Vec::from_iter(news.filter_map(|alert| alert.resolved_ms.or(alert.fired_ms)));
+        let news_ms = Vec::from_iter(news.filter_map(|alert| alert.evaluated_ms()));
         if alerts.is_empty() || news_ms.is_empty() && now_ms - sent_ms < route.repeat_ms {
             return None;
         }
