@@ -191,6 +191,8 @@ describe! {
     watershed_query_pages_total: counter;
     /// Rows of both tiers that queries decoded. Pages that are skipped by their bounds count too.
     watershed_query_rows_decoded_total: counter;
+    /// Scans of events that this node began, each of which asks the shards for their ends.
+    watershed_query_scans_total: counter;
     /// Shards that queries asked whether the hot tier has all matching events.
     watershed_query_shard_checks_total: counter;
     /// 1 if /readyz answers 200.

@@ -1,6 +1,7 @@
 //! Applies the alert rules of the caller's tenant. `ruler` evaluates them.
 
 mod activity;
+mod batch;
 mod dismiss;
 mod evaluate;
 mod examples;
@@ -17,7 +18,9 @@ use watershed_schema::TenantId;
 use watershed_schema::proto::{self, ApplyRulesRequest, ApplyRulesResponse, Object};
 use watershed_supervision::boxed;
 
-pub(crate) use evaluate::{BATCH_MAX, Evaluator};
+pub(crate) use batch::BATCH_MAX;
+pub(crate) use evaluate::Evaluator;
+pub(crate) use examples::{may_be_late, set_first_late};
 pub(crate) use held::{Held, Share};
 pub(crate) use points::{WRITE_PATH, encoded_labels, put_point};
 

@@ -30,6 +30,7 @@ impl HotTier for ClusterShards {
         tenant: &TenantId,
         trace: Option<&str>,
     ) -> Result<Vec<HotRange>, HotTierError> {
+        metrics::counter!("watershed_query_scans_total").increment(1);
         let unavailable = |error: ReadError| HotTierError::Unavailable(error.to_string());
         let routing = self.0.fresh_routing().await.map_err(unavailable)?;
         let homes = routing.query_shards(tenant, trace.map(str::as_bytes));

@@ -121,6 +121,10 @@ async fn live_rules_and_their_test_agree_with_the_arrivals() {
     for at_ms in (start_ms..end_ms + 2000).step_by(2000) {
         evaluated(&node, at_ms).await;
     }
+    let listed = node.client.alerts().list().await.unwrap().groups;
+    // From here on the rules leave the processor to their tests.
+    let resting = file.replace(r#""interval":"2s""#, r#""interval":"1h""#);
+    node.client.alerts().apply(&resting).await.unwrap();
     let sql = "SELECT service_name, CAST(timestamp AS BIGINT), CAST(ingested_at AS BIGINT) FROM events WHERE event_type = 'trace'";
     let events: Vec<(String, i64, i64)> = node.client.query_as(sql, ()).await.unwrap();
     assert!(
@@ -133,7 +137,6 @@ async fn live_rules_and_their_test_agree_with_the_arrivals() {
     );
 
     for (definition, offset_ms) in groups.iter().zip([0, 2000]) {
-        let listed = node.client.alerts().list().await.unwrap().groups;
         let own = listed
             .iter()
             .find(|one| definition["name"] == one.name)

@@ -7,7 +7,9 @@ use watershed_schema::proto::TestRulesRequest;
 use watershed_test_support::assert_contains;
 use watershed_tests::until;
 
-use crate::alerts::node::{Node, Transition, group, labels, now_ms, send, time, transitions, with};
+use crate::alerts::node::{
+    Node, Transition, group, labels, now_ms, send, states, time, transitions, with,
+};
 use crate::alerts::programs::Receiver;
 
 const END_S: i64 = 26;
@@ -165,7 +167,6 @@ async fn end_of_the_data_is_no_recovery_for_any_kind_of_rule() {
     })
     .await;
     check_transitions(&all, start_ms);
-    check_replay(&node, &all, start_ms).await;
 
     let silent = announced(&receiver, "no_data").await;
     assert_eq!(silent["status"], "firing");
@@ -196,6 +197,11 @@ async fn end_of_the_data_is_no_recovery_for_any_kind_of_rule() {
     })
     .await;
     assert_contains(&chats(), "*no data*");
+
+    // The rules leave the processor to their test.
+    let resting = group("shop", &rules()).replace("\"1s\"", "\"1h\"");
+    node.client.alerts().apply(&resting).await.unwrap();
+    check_replay(&node, &all, start_ms).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -211,4 +217,46 @@ async fn sender_of_nothing_but_errors_is_resolved_and_an_alert_with_data_is_not_
     assert_eq!((&*history[1].state, &*history[1].reason), ("resolved", ""));
     node.becomes("Long", "firing").await;
     assert_eq!(node.client.alerts().dismiss(labels(&[])).await.unwrap(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn searches_with_alerts_share_their_scans_and_keep_their_own_results() {
+    const RULES: i64 = 20;
+    let node = Node::start("").await;
+    let rule = |n| json!({ "alert": format!("R{n}"), "search": format!("service:s{n} level:error"), "window": "4s" });
+    let rules = group("many", &Vec::from_iter((0..RULES).map(rule)));
+    node.apply(&rules.replace("\"1s\"", "\"2s\"")).await;
+    let start_ms = now_ms() + 8000;
+    let line = |n: i64, level: &str, second: i64| {
+        let at = time(start_ms + second * 1000);
+        json!({ "event_type": "log", "event_name": "log", "log_level": level, "service_name": format!("s{n}"), "timestamp": at })
+    };
+    // The odd services die at their error.
+    let lines = (0..RULES).flat_map(|n| {
+        let others =
+            (-1..if n % 2 == 0 { 10 } else { 0 }).map(move |second| line(n, "info", second));
+        others.chain([line(n, "error", 0)])
+    });
+    send(&node.client, &Vec::from_iter(lines)).await;
+    for n in 0..RULES {
+        let end = if n % 2 == 0 { "resolved" } else { "no_data" };
+        let history = node.history(&format!("R{n}"), 2).await;
+        assert_eq!(states(&history), ["firing", end], "R{n}");
+    }
+
+    let count = || {
+        let names = [
+            "watershed_query_scans_total",
+            r#"watershed_rule_evaluations_total{result="ok"}"#,
+        ];
+        names.map(|name| node.server.metric(name))
+    };
+    let ([scans, evaluations], mut now) = (count(), [0.0; 2]);
+    until("five evaluations of each rule", async || {
+        now = count();
+        now[1] >= evaluations + 5.0 * RULES as f64
+    })
+    .await;
+    let each = (now[0] - scans) / (now[1] - evaluations) * RULES as f64;
+    assert!((1.0..4.0).contains(&each), "{each} scans for all rules");
 }

@@ -7,8 +7,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use watershed_access::{Caller, Refusal};
 use watershed_alerts::{
-    Activity, EVENT_NAME, Environment, LABEL_BYTES_MAX, Matches, Rule, RuleError, SERIES_NAME,
-    Sample, Source,
+    EVENT_NAME, Environment, LABEL_BYTES_MAX, Matches, Rule, RuleError, SERIES_NAME, Sample, Source,
 };
 use watershed_memory::request;
 use watershed_panels::{Labels, QueryKind};
@@ -27,8 +26,6 @@ use crate::panels::series::{Found, ROWS_MAX, Series, Shape, condition, split};
 use crate::panels::table::{Bounds, Layout};
 use crate::{Format, Service};
 
-/// The searches that one scan counts.
-pub(crate) const BATCH_MAX: usize = 25;
 /// The series of a recording rule, and of a query in a template.
 const SERIES_MAX: usize = 10_000;
 /// A rule whose statement cannot be planned in this time is stored unchecked.
@@ -41,8 +38,8 @@ pub(super) const BOUNDS: Bounds = Bounds {
 };
 
 /// SQL for the time of the newest event, in milliseconds.
-pub(super) fn newest_ms(frame: &Frame) -> String {
-    format!("(max({}) + 999) / 1000 AS value", frame.micros_sql())
+pub(super) fn newest_ms(frame: &Frame, filter: &str) -> String {
+    format!("(max({}){filter} + 999) / 1000", frame.micros_sql())
 }
 
 /// The encoded labels of series, and their memory.
@@ -174,55 +171,6 @@ impl Evaluator {
         Ok(())
     }
 
-    /// Counts searches with the same window and split in one scan.
-    pub(crate) async fn count(
-        &self,
-        rules: &[&Rule],
-        to_ms: i64,
-    ) -> Result<Vec<Vec<Sample>>, Refusal> {
-        let (first, caller) = (rules[0], &self.caller);
-        let conditions = rules
-            .iter()
-            .map(|rule| condition(caller, rule.query.search(), &Labels::new()));
-        let conditions = conditions.collect::<Result<Vec<_>, _>>()?;
-        let counts = conditions
-            .iter()
-            .enumerate()
-            .map(|(at, one)| format!("count(*) FILTER (WHERE {one}) AS \"{at}\""));
-        let (columns, counts) = (
-            split(caller, &first.query.by)?,
-            Vec::from_iter(counts).join(", "),
-        );
-        // The scan tests each value of a dictionary once, and leaves few rows for the counts.
-        let any = conditions.join(") OR (");
-        let sql = format!(
-            "SELECT {columns}{counts} FROM events WHERE ({any}){}",
-            grouping(first.query.by.len())
-        );
-        let (range, layout) = (
-            window(first, to_ms, first.window_ms),
-            Layout::Last(rules.len()),
-        );
-        let table = self
-            .service
-            .framed_table(caller, &sql, range, layout, BOUNDS);
-        let mut all = vec![Vec::new(); rules.len()];
-        for Series {
-            mut labels, points, ..
-        } in whole(table.await?)?.series
-        {
-            let at = labels
-                .remove("column")
-                .and_then(|at| at.parse().ok())
-                .unwrap_or(0);
-            let (rule, value): (&Rule, f64) = (rules[at], points[0].1);
-            if value > 0.0 || rule.query.by.is_empty() && !rule.text.absent {
-                all[at].push(sample(labels, value));
-            }
-        }
-        Ok(all)
-    }
-
     /// The samples of a rule for the window that ends at this time, and the warnings of its query.
     pub(crate) async fn samples(
         &self,
@@ -296,29 +244,6 @@ impl Evaluator {
 
     pub(super) fn watch(&self, rule: &Rule) -> Result<Option<Watch>, Refusal> {
         Watch::of(rule).map_err(|error| Failures::of(&self.caller).query(&error))
-    }
-
-    /// The senders of a rule's data that have events in its window; `None` if they are too many.
-    pub(crate) async fn activity(
-        &self,
-        rule: &Rule,
-        to_ms: i64,
-    ) -> Result<Option<Activity>, Refusal> {
-        let Some(watch) = self.watch(rule)? else {
-            return Ok(None);
-        };
-        let range = window(rule, to_ms, rule.window_ms);
-        let sql = format!(
-            "SELECT {}{} FROM events WHERE {}{}",
-            split(&self.caller, &watch.fields)?,
-            newest_ms(&range),
-            watch.condition,
-            grouping(watch.fields.len())
-        );
-        let table = (self.service).framed_table(&self.caller, &sql, range, Layout::Rows, BOUNDS);
-        Ok(whole(table.await?).ok().map(|found| {
-            watch.activity((found.series.iter()).map(|one| (&one.labels, one.points[0].1)))
-        }))
     }
 
     /// The alerts for the samples of a rule. It computes for up to a second.

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use watershed_access::Refusal;
 use watershed_alerts::{Matches, Rule, Source};
 use watershed_panels::{Labels, QueryKind};
-use watershed_reports::{Reader, time};
+use watershed_reports::Reader;
 use watershed_sources::redact::{Redaction, Rules};
 
 use super::Evaluator;
@@ -28,47 +28,45 @@ static REDACTION: LazyLock<Redaction> = LazyLock::new(|| {
 #[derive(Deserialize)]
 struct Example {
     at_us: i64,
-    #[serde(default)]
     line: String,
 }
 
+fn has_examples(rule: &Rule) -> bool {
+    let kind = rule.query.kind();
+    matches!(kind, Ok(QueryKind::Search | QueryKind::Measure(_))) && !rule.text.absent
+}
+
+/// Whether an alert begins whose link needs [`Evaluator::first_late_ms`].
+pub(crate) fn may_be_late(rule: &Rule, matches: &mut Matches) -> bool {
+    rule.source == Source::Totals && !matches.new_mut().is_empty() && has_examples(rule)
+}
+
+pub(crate) fn set_first_late(matches: &mut Matches, first_ms: Option<i64>) {
+    (matches.new_mut().iter_mut()).for_each(|sample| sample.first_ms = first_ms);
+}
+
 impl Evaluator {
-    /// Adds them to the alerts of the window that ends at this time.
-    pub(crate) async fn add_examples(
+    /// Adds sample lines to the alerts of the window that ends at this time.
+    pub(crate) async fn add_lines(
         &self,
         rule: &Rule,
         matches: &mut Matches,
         to_ms: i64,
     ) -> Result<(), Refusal> {
-        let kind = rule.query.kind();
-        let (Ok(kind @ (QueryKind::Search | QueryKind::Measure(_))), false) =
-            (kind, rule.text.absent)
-        else {
-            return Ok(());
-        };
-        let (frame, none) = (window(rule, to_ms, rule.window_ms), Labels::new());
-        let start = time(frame.from_us);
-        let service = self.service.with_engine(self.service.engine.framed(frame));
-        let select = async |columns: &str, search: &str, rest: String| {
-            let search = condition(&self.caller, search, &none)?;
-            let sql = format!("SELECT {columns} FROM events WHERE ({search}) {rest}");
-            let run = |reader: Reader| async move { reader.select::<Example>(sql).await };
-            service.report(&self.caller, run).await
-        };
-        if rule.source == Source::Totals && !matches.new_mut().is_empty() {
-            let search = rule.query.events(&kind, None, &none);
-            let late = format!("AND timestamp <= '{start}' HAVING count(*) > 0");
-            let first_ms = (select("CAST(min(timestamp) AS BIGINT) AS at_us", &search, late)
-                .await?
-                .first())
-            .map(|one| one.at_us / 1000);
-            (matches.new_mut().iter_mut()).for_each(|sample| sample.first_ms = first_ms);
-        }
         let count = rule.text.samples;
-        let columns = format!("CAST(timestamp AS BIGINT) AS at_us, {LINE} AS line");
-        for sample in (matches.all_mut().iter_mut().take(SAMPLED_MAX)).filter(|_| count > 0) {
-            let newest = format!("ORDER BY 1 DESC LIMIT {count}");
-            for Example { at_us, line } in select(&columns, &sample.events, newest).await? {
+        if count == 0 || !has_examples(rule) {
+            return Ok(());
+        }
+        let frame = window(rule, to_ms, rule.window_ms);
+        let service = self.service.with_engine(self.service.engine.framed(frame));
+        for sample in matches.all_mut().iter_mut().take(SAMPLED_MAX) {
+            let sql = format!(
+                "SELECT CAST(timestamp AS BIGINT) AS at_us, {LINE} AS line FROM events
+                 WHERE ({}) ORDER BY 1 DESC LIMIT {count}",
+                condition(&self.caller, &sample.events, &Labels::new())?
+            );
+            let run = |reader: Reader| async move { reader.select(sql).await };
+            for Example { at_us, line } in service.report(&self.caller, run).await? {
                 sample.add_line(at_us / 1000, &REDACTION.text(&line));
             }
         }

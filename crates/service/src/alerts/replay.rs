@@ -6,7 +6,7 @@ use futures::stream::{self, StreamExt as _};
 use prost::Message as _;
 use tokio::runtime::Handle;
 use watershed_access::{Access, Caller, Refusal};
-use watershed_alerts::{Activity, Rule, RuleFile, RuleState, Sample, Source};
+use watershed_alerts::{Activity, Matches, Rule, RuleFile, RuleState, Sample, Source};
 use watershed_documents::{Span, at_most};
 use watershed_memory::request;
 use watershed_panels::{Labels, QueryKind};
@@ -19,7 +19,7 @@ use watershed_supervision::boxed;
 
 use super::activity::Watch;
 use super::evaluate::{BOUNDS, frame, newest_ms, sample, whole, window};
-use super::{Evaluator, Share, to_proto};
+use super::{Evaluator, Share, may_be_late, set_first_late, to_proto};
 use crate::objects::mistake;
 use crate::panels::series::{Found, Series, condition, split};
 use crate::panels::table::{Bounds, Layout};
@@ -199,11 +199,7 @@ impl Replay {
             let matches = (self.evaluator).matches(rule, samples, is_known, at_ms - offset_ms)?;
             let mut matches = matches.warned(&warnings);
             if !matches.new_mut().is_empty() && test.alerts.len() < EXAMPLES_MAX {
-                Box::pin(
-                    self.evaluator
-                        .add_examples(rule, &mut matches, at_ms - offset_ms),
-                )
-                .await?;
+                Box::pin(self.add_examples(rule, &mut matches, at_ms - offset_ms)).await?;
             }
             if state.needs_activity() || matches.needs_activity() {
                 if senders.is_none() {
@@ -244,6 +240,19 @@ impl Replay {
             test.warnings.push(warning.to_owned());
         }
         Ok(())
+    }
+
+    async fn add_examples(
+        &self,
+        rule: &Rule,
+        matches: &mut Matches,
+        to_ms: i64,
+    ) -> Result<(), Refusal> {
+        if may_be_late(rule, matches) {
+            let first_ms = self.evaluator.first_late_ms(&[rule], to_ms).await?[0];
+            set_first_late(matches, first_ms);
+        }
+        self.evaluator.add_lines(rule, matches, to_ms).await
     }
 
     async fn has_imports(&self, steps: Steps) -> Result<bool, Refusal> {
@@ -326,10 +335,10 @@ impl Replay {
         let from_ms = steps.start_ms - earlier * steps.step_ms;
         let range = window(&self.rule, steps.end_ms, steps.end_ms - from_ms);
         let sql = format!(
-            "SELECT {} AS time, {}{} FROM events WHERE {}{}",
+            "SELECT {} AS time, {}{} AS value FROM events WHERE {}{}",
             bucket_end(&range, steps.step_ms),
             split(caller, &watch.fields)?,
-            newest_ms(&range),
+            newest_ms(&range, ""),
             watch.condition,
             grouping(1 + watch.fields.len())
         );

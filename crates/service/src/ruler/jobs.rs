@@ -1,20 +1,21 @@
 //! The evaluations that a group's task starts and does not wait for. Each has the scope of a request.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use tokio::time::{Instant, timeout};
 use watershed_access::{Access, Refusal};
-use watershed_alerts::{Group, Matches, Rule, RuleState, Sample};
+use watershed_alerts::{Activity, Group, Matches, Rule, RuleState, Sample};
 use watershed_lake::storage::health;
 use watershed_memory::request;
 use watershed_panels::Labels;
 
 use super::others;
 use super::tenant::Tenant;
-use crate::alerts::{Evaluator, SLOW_MS};
+use crate::alerts::{Evaluator, SLOW_MS, may_be_late, set_first_late};
 
 const STALL_CHECK: Duration = Duration::from_millis(500);
 
@@ -68,14 +69,12 @@ pub(super) async fn evaluate(
     .acquire()
     .await;
     let began = Instant::now();
-    let mut work = Box::pin(async {
-        let mut found = None;
-        if let Some(group) = &group {
-            let all = Vec::from_iter(rules.iter().map(|due| &*due.rule));
-            found = others::ask(&evaluator.service, &tenant.id, group, &all, to_ms).await;
-        }
-        results(evaluator, &rules, found.unwrap_or_default(), to_ms).await
-    });
+    let batch = Batch {
+        evaluator,
+        rules: &rules,
+        to_ms,
+    };
+    let mut work = Box::pin(batch.results(tenant, group.as_ref()));
     let results = match timeout(Duration::from_millis(SLOW_MS.unsigned_abs() / 2), &mut work).await
     {
         Ok(results) => results,
@@ -97,62 +96,137 @@ pub(super) async fn evaluate(
         .collect()
 }
 
-async fn results(
-    evaluator: &Arc<Evaluator>,
-    rules: &[Due],
-    mut counted: Vec<Vec<Sample>>,
+/// A query with a result for each of some rules.
+type Query<T> =
+    for<'a> fn(&'a Evaluator, &'a [&'a Rule], i64) -> BoxFuture<'a, Result<Vec<T>, Refusal>>;
+
+const COUNT: Query<Vec<Sample>> = |own, rules, ms| Box::pin(own.count(rules, ms));
+const ACTIVITIES: Query<Option<Activity>> = |own, rules, ms| Box::pin(own.activities(rules, ms));
+const FIRST_LATE: Query<Option<i64>> = |own, rules, ms| Box::pin(own.first_late_ms(rules, ms));
+
+/// Rules that share their scans, and the end of their window.
+struct Batch<'a> {
+    evaluator: &'a Arc<Evaluator>,
+    rules: &'a [Due],
     to_ms: i64,
-) -> Vec<Result<Matches, Refusal>> {
-    if counted.is_empty() && rules.len() > 1 {
-        let (own, all) = (Arc::clone(evaluator), rules.to_vec());
-        let count = async move {
-            let rules = Vec::from_iter(all.iter().map(|due| &*due.rule));
-            own.count(&rules, to_ms).await
-        };
-        match (evaluator
-            .service
-            .scoped(Access::Query, Box::pin(count))
-            .await)
-            .flatten()
-        {
-            Ok(all) => counted = all,
-            Err(refusal @ Refusal::Unavailable(_)) => return vec![Err(refusal); rules.len()],
-            // Only the rule that is at fault may fail.
-            Err(_) => {}
-        }
-    }
-    let (mut counted, mut all) = (counted.into_iter(), Vec::new());
-    for due in rules {
-        let work = Box::pin(result(
-            Arc::clone(evaluator),
-            due.clone(),
-            counted.next(),
-            to_ms,
-        ));
-        all.push(
-            evaluator
-                .service
-                .scoped(Access::Query, work)
-                .await
-                .flatten(),
-        );
-    }
-    all
 }
 
-async fn result(
+impl Batch<'_> {
+    /// Runs a query for the rules at these places.
+    async fn run<T: Send + 'static>(
+        &self,
+        query: Query<T>,
+        places: &[usize],
+    ) -> Result<Vec<T>, Refusal> {
+        let rules = Vec::from_iter(places.iter().map(|at| Arc::clone(&self.rules[*at].rule)));
+        let (own, to_ms) = (Arc::clone(self.evaluator), self.to_ms);
+        let work = Box::pin(async move {
+            let rules = Vec::from_iter(rules.iter().map(|rule| &**rule));
+            query(&own, &rules, to_ms).await
+        });
+        let done = self.evaluator.service.scoped(Access::Query, work);
+        done.await.flatten()
+    }
+
+    /// The result of each chosen rule by its place. Only the rule that is at fault may fail.
+    async fn share<T: Send + 'static>(
+        &self,
+        query: Query<T>,
+        mut is_chosen: impl FnMut(usize, &Due) -> bool,
+    ) -> BTreeMap<usize, Result<T, Refusal>> {
+        let places = (0..self.rules.len()).filter(|at| is_chosen(*at, &self.rules[*at]));
+        let (places, mut all) = (Vec::from_iter(places), BTreeMap::new());
+        if places.len() > 1 {
+            match self.run(query, &places).await {
+                Ok(found) => return places.into_iter().zip(found.into_iter().map(Ok)).collect(),
+                Err(refusal @ Refusal::Unavailable(_)) => {
+                    return (places.into_iter().map(|at| (at, Err(refusal.clone())))).collect();
+                }
+                Err(_) => {}
+            }
+        }
+        for at in places {
+            let found = self.run(query, &[at]).await;
+            all.insert(at, found.map(|mut found| found.remove(0)));
+        }
+        all
+    }
+
+    /// The samples of each rule, or none if each must find its own.
+    async fn counted(
+        &self,
+        tenant: &Tenant,
+        group: Option<&Group>,
+    ) -> Result<Vec<Vec<Sample>>, Refusal> {
+        let (service, all) = (&self.evaluator.service, 0..self.rules.len());
+        let rules = Vec::from_iter(self.rules.iter().map(|due| &*due.rule));
+        if let Some(group) = group
+            && let Some(found) = others::ask(service, &tenant.id, group, &rules, self.to_ms).await
+        {
+            return Ok(found);
+        }
+        if all.len() == 1 {
+            return Ok(Vec::new());
+        }
+        match self.run(COUNT, &Vec::from_iter(all)).await {
+            Err(refusal @ Refusal::Unavailable(_)) => Err(refusal),
+            found => Ok(found.unwrap_or_default()),
+        }
+    }
+
+    async fn results(
+        &self,
+        tenant: &Tenant,
+        group: Option<&Group>,
+    ) -> Vec<Result<Matches, Refusal>> {
+        // It is first, so that an event between the two queries is not taken for a recovery.
+        let mut activities = self.share(ACTIVITIES, |_, due| due.needs_activity).await;
+        let mut counted = match self.counted(tenant, group).await {
+            Ok(counted) => counted.into_iter(),
+            Err(refusal) => return vec![Err(refusal); self.rules.len()],
+        };
+        let mut all = Vec::new();
+        for due in self.rules {
+            let own = Arc::clone(self.evaluator);
+            let work = Box::pin(matches(own, due.clone(), counted.next(), self.to_ms));
+            let done = self.evaluator.service.scoped(Access::Query, work);
+            all.push(done.await.flatten());
+        }
+        let begins = |at: usize, due: &Due| {
+            (all[at].as_mut()).is_ok_and(|matches| may_be_late(&due.rule, matches))
+        };
+        let mut late = self.share(FIRST_LATE, begins).await;
+        let is_first = |at: usize, due: &Due| {
+            !due.needs_activity && all[at].as_ref().is_ok_and(Matches::needs_activity)
+        };
+        activities.extend(self.share(ACTIVITIES, is_first).await);
+        let complete = |(at, matches): (usize, Result<Matches, Refusal>)| {
+            let (mut matches, activity) = (matches?, activities.remove(&at).transpose()?.flatten());
+            match late.remove(&at).transpose() {
+                Ok(first_ms) => set_first_late(&mut matches, first_ms.flatten()),
+                Err(refusal) => matches = without_examples(matches, &refusal),
+            }
+            if activity.is_none() && matches.needs_activity() {
+                let blind = "it has too many senders to tell missing data from a recovery";
+                matches = matches.warned(&[blind.to_owned()]);
+            }
+            Ok(matches.with_activity(activity))
+        };
+        all.into_iter().enumerate().map(complete).collect()
+    }
+}
+
+/// An alert without examples is better than none.
+fn without_examples(matches: Matches, refusal: &Refusal) -> Matches {
+    matches.warned(&[format!("its examples are missing: {refusal}")])
+}
+
+async fn matches(
     evaluator: Arc<Evaluator>,
-    due: Due,
+    Due { rule, known, .. }: Due,
     counted: Option<Vec<Sample>>,
     to_ms: i64,
 ) -> Result<Matches, Refusal> {
-    let (rule, known) = (due.rule, due.known);
-    let find_activity = || Box::pin(evaluator.activity(&rule, to_ms));
-    // It is first, so that an event between the two queries is not taken for a recovery.
-    let mut activity = match due.needs_activity {
-        true => find_activity().await?,
-        false => None,
-    };
     let (samples, warnings) = match counted {
         Some(samples) => (samples, Vec::new()),
         None => Box::pin(evaluator.samples(&rule, to_ms)).await?,
@@ -163,20 +237,8 @@ async fn result(
     }
     let is_known = |labels: &Labels| known.contains(&hash(labels));
     let mut matches = request::compute(|| evaluator.matches(&rule, samples, is_known, to_ms))?;
-    // An alert without examples is better than none.
-    let examples = Box::pin(evaluator.add_examples(&rule, &mut matches, to_ms)).await;
-    let failure = examples
-        .err()
-        .map(|refusal| format!("its examples are missing: {refusal}"));
-    let matches = matches.warned(failure.as_slice());
-    if !due.needs_activity && matches.needs_activity() {
-        activity = find_activity().await?;
+    if let Err(refusal) = Box::pin(evaluator.add_lines(&rule, &mut matches, to_ms)).await {
+        matches = without_examples(matches, &refusal);
     }
-    let is_blind = activity.is_none() && matches.needs_activity();
-    let blind =
-        is_blind.then(|| "it has too many senders to tell missing data from a recovery".to_owned());
-    Ok(matches
-        .warned(blind.as_slice())
-        .warned(&warnings)
-        .with_activity(activity))
+    Ok(matches.warned(&warnings))
 }
