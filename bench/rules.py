@@ -33,6 +33,7 @@ MIXES = {
     "promql": ["promql"] * 20,
     "search": ["search"] * 20,
     "mixed": ["promql"] * 14 + ["search"] * 5 + ["sql"],
+    "firing": ["promql"] * 14 + ["search"] * 4 + ["firing", "sql"],
     "sql": ["sql"] * 20,
 }
 arrivals: queue.Queue[float] = queue.Queue()
@@ -52,6 +53,7 @@ def rule(kind: str, number: int) -> dict[str, Any]:
     kinds: dict[str, dict[str, Any]] = {
         "promql": {"expr": f"sum by (instance) (rate(jobs_{number % METRICS}_total[5m])) > {10 + number}"},
         "search": {"search": f"service_name:{service} {searches[number % len(searches)]}", "above": 10**6},
+        "firing": {"search": f"service_name:{service} event_type:trace", "above": 0},
         "sql": {
             "sql": f"SELECT event_name, avg(duration_ms) AS value FROM events WHERE service_name = '{service}' "
             f"GROUP BY 1 HAVING avg(duration_ms) > {1000 + number}"

@@ -199,7 +199,7 @@ async fn end_of_the_data_is_no_recovery_for_any_kind_of_rule() {
     assert_contains(&chats(), "*no data*");
 
     // The rules leave the processor to their test.
-    let resting = group("shop", &rules()).replace("\"1s\"", "\"1h\"");
+    let resting = group("shop", &rules()).replace(r#""interval":"1s""#, r#""interval":"1h""#);
     node.client.alerts().apply(&resting).await.unwrap();
     check_replay(&node, &all, start_ms).await;
 }
