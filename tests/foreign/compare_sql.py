@@ -338,6 +338,45 @@ class Grammar:
             f"SELECT x {compare} {constant} AS y FROM (SELECT {cast} AS x FROM {ranked} ORDER BY 1 {self.order()} LIMIT 70) t",
         )
 
+    def same_names(self) -> str:
+        """A statement that names `events` several times without an alias."""
+        column, no = self.pick(*INTEGERS, *TEXTS, "duration_ms", "id"), self.pick("", "NOT ")
+        value = self.pick(column, column, f"coalesce({column}, {self.literal(column) if column in VALUES else 'id'})")
+        compare = self.pick("= ANY", "<> ALL", "IN", "NOT IN", f"{self.pick('=', '<>', '<', '<=', '>', '>=')} {self.pick('ANY', 'ALL')}")
+        rows = f"FROM events WHERE ({self.condition(1)}){self.pick('', f' AND {column} IS NOT NULL')}"
+        test = f"{no}({value} {compare} (SELECT {column} {rows}{self.pick('', '', ' ORDER BY id LIMIT 5')}))"
+        return self.pick(
+            *[f"SELECT id FROM events WHERE {test}{self.pick('', f' OR {self.test(self.pick(*VALUES))}')}"] * 3,
+            f"SELECT id FROM events WHERE id IN (SELECT id FROM events WHERE {test})",
+            f"SELECT x FROM (SELECT {value} AS x FROM events) WHERE x {compare} (SELECT {column} AS x {rows})",
+            f"SELECT {column}, count(*) AS n FROM events GROUP BY 1 HAVING count(*) {compare} (SELECT count(*) {rows} GROUP BY {column})",
+            f"SELECT id FROM events WHERE {value} >= (SELECT max({column}) {rows}) OR {no}EXISTS (SELECT 1 {rows})",
+        )
+
+    def guarded(self) -> str:
+        """An aggregate whose argument fails for the rows that its filter leaves out."""
+        total = f"{self.pick('sum', 'max', 'count', 'avg')}({self.pick('', 'DISTINCT ')}100 % bot_score) FILTER (WHERE bot_score > 0 AND ({self.condition(0)}))"
+        return self.pick(
+            f"SELECT {self.pick(*TEXTS)} AS k, {total} AS x, {self.aggregate()} AS y FROM events GROUP BY 1",
+            f"SELECT id, {total.replace('(DISTINCT ', '(')} OVER (PARTITION BY outcome) AS x FROM events",
+        )
+
+    def padded(self) -> str:
+        """A column that is constant until an outer join or a total adds NULL to it."""
+        key = self.pick(*TEXTS, *INTEGERS)
+        constant, join = f"{key} = {self.literal(key)}", self.pick("LEFT", "LEFT", "FULL")
+        source = self.pick(
+            f"SELECT a.id AS u, b.{key} AS k FROM events a {join} JOIN events b ON a.id = b.id AND b.{constant}",
+            f"SELECT a.id AS u, k FROM (SELECT id, {key} AS k FROM events WHERE {constant}) b RIGHT JOIN events a ON a.id = b.id",
+            f"SELECT a.id AS u, k FROM events a {join} JOIN (SELECT id, 1 AS k FROM events WHERE {self.condition(0)}) b ON a.id = b.id",
+            f"SELECT id AS u, {key} AS k FROM events WHERE {constant} GROUP BY {self.pick('ROLLUP', 'CUBE')} ({key}, id)",
+        )
+        return self.pick(
+            f"SELECT u, k FROM ({source}) t ORDER BY k {self.order()}, u {self.order()} LIMIT 5",
+            f"SELECT u, count(*) OVER (PARTITION BY k) AS n FROM ({source}) t",
+            f"SELECT k, count(*) AS n FROM ({source}) t GROUP BY k",
+        )
+
     def fragile(self) -> str:
         """A statement in one of the shapes that query engines are known to get wrong."""
         return self.one_of(self.ordered_aggregates, self.windows, self.correlated, self.cast_time)
@@ -412,6 +451,7 @@ def main(hot: str, lake: str, seed: int, count: int) -> int:
         load(url, tier, events)
     grammar = Grammar(random.Random(seed))
     shares = [(grammar.statement, count * 3 // 5), (grammar.fragile, count // 3), (grammar.fast_path, count // 5)]
+    shares += [(grammar.same_names, count // 8), (grammar.guarded, count // 30), (grammar.padded, count // 15)]
     statements = [rule() for rule, share in shares for _ in range(share)]
     print(f"seed {seed}")
     agrees = compare(tiers, events, statements)

@@ -11,6 +11,11 @@ PAGES = Path(__file__).resolve().parents[2] / "docs/upgrades"
 VALUES = "(rows|null)"
 # For the first cell of each row, pairs of patterns: for `RELEASE PROTOCOL TENANT: STATEMENT`, and for the start of a difference.
 PATTERNS: dict[str, list[tuple[str, str]]] = {
+    # 0866123
+    "`ANY` and `ALL` with the same column on both sides": [(r"cases-same-names: .* (ANY|ALL) \(", "rows")],
+    "a constant in an outer join, `ROLLUP` or `CUBE`": [(r"cases-same-names: .*(LEFT JOIN|ROLLUP)", VALUES)],
+    "fractions of a second in an interval or a difference of times": [(r"cases-same-names: .*extract\(millisecond", "rows")],
+    "a year before 1678 or after 2261": [(r"cases-same-names: .*extract\(year", "rows")],
     # 7679caa
     "aggregates with an order, a `FILTER` or `DISTINCT`": [
         (r"(first_value|last_value|array_agg|string_agg)\([^()]* ORDER BY", f"{VALUES}|error: .*do not take DISTINCT")

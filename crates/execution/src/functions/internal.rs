@@ -2,7 +2,9 @@
 
 use std::sync::{Arc, LazyLock};
 
-use arrow::array::{ArrayRef, AsArray as _, Decimal128Array, Float64Array, StringArray};
+use arrow::array::{
+    ArrayRef, AsArray as _, Decimal128Array, Float64Array, Int64Array, StringArray,
+};
 use arrow::compute::kernels::numeric;
 use arrow::datatypes::{
     DataType, Field, FieldRef, Float64Type, Int64Type, IntervalMonthDayNanoType,
@@ -57,6 +59,8 @@ pub enum Internal {
     Unknown,
     /// A time, rounded down to a multiple of this many of its units.
     Floor(i64),
+    /// The seconds of a duration or an interval beyond its minutes, in units of this many nanoseconds.
+    Seconds(i64),
 }
 
 mod by_name {
@@ -94,6 +98,7 @@ impl ScalarUDFImpl for Internal {
             Self::Canonical | Self::DistinctValue => "canonical",
             Self::Finite => "finite",
             Self::Floor(_) => "floor_time",
+            Self::Seconds(_) => "seconds",
             Self::Number => "number",
             Self::NotNegative => "not_negative",
             Self::IntervalLength => "interval_length",
@@ -115,6 +120,7 @@ impl ScalarUDFImpl for Internal {
             ),
             Self::Contains => format!("{} ILIKE {}", args[0].schema_name(), args[1].schema_name()),
             // As join keys, these are projected next to their argument.
+            Self::Seconds(unit_ns) => format!("seconds({}, {unit_ns})", args[0].schema_name()),
             Self::Canonical | Self::IntervalLength | Self::Number | Self::Unknown => {
                 format!("{}({})", self.name(), args[0].schema_name())
             }
@@ -132,6 +138,7 @@ impl ScalarUDFImpl for Internal {
             Self::Match(_) | Self::Contains => DataType::Boolean,
             Self::Number => DataType::Float64,
             Self::IntervalLength => NANOSECONDS,
+            Self::Seconds(_) => DataType::Int64,
             _ => types[0].clone(),
         })
     }
@@ -177,6 +184,7 @@ impl ScalarUDFImpl for Internal {
                 Ok(Arc::new(numbers.collect::<Float64Array>()))
             }),
             Self::Floor(ticks) => map_values(first, |times| floor(times, *ticks)),
+            Self::Seconds(unit_ns) => map_values(first, |lengths| seconds(lengths, *unit_ns)),
             Self::NotNegative => map_values(first, not_negative),
             Self::IntervalLength => map_values(first, interval_lengths),
             Self::Finite => map_values(first, |values| {
@@ -235,6 +243,20 @@ fn floor(times: &ArrayRef, ticks: i64) -> Result<ArrayRef> {
     let down = |count: i64| count.saturating_sub(count.rem_euclid(ticks));
     let counts = (counts.as_primitive::<Int64Type>()).unary::<_, Int64Type>(down);
     Ok(arrow::compute::cast(&counts, times.data_type())?)
+}
+
+fn seconds(lengths: &ArrayRef, unit_ns: i64) -> Result<ArrayRef> {
+    const MINUTE_NS: i64 = 60_000_000_000;
+    let seconds: Int64Array = if let DataType::Duration(unit) = lengths.data_type() {
+        let tick_ns = 1_000_000_000 / 1_000_i64.pow(*unit as u32);
+        let ticks = arrow::compute::cast(lengths, &DataType::Int64)?;
+        let of = |ticks: i64| ticks % (MINUTE_NS / tick_ns) * tick_ns / unit_ns;
+        ticks.as_primitive::<Int64Type>().unary(of)
+    } else {
+        let intervals = lengths.as_primitive::<IntervalMonthDayNanoType>();
+        intervals.unary(|interval| interval.nanoseconds % MINUTE_NS / unit_ns)
+    };
+    Ok(Arc::new(seconds))
 }
 
 fn interval_lengths(values: &ArrayRef) -> Result<ArrayRef> {

@@ -193,7 +193,7 @@ pub(crate) fn extract_fields(expr: &mut Expr, schema: &DFSchema) {
         {
             "hour" => 86_400,
             "minute" => 3_600,
-            "second" | "millisecond" | "microsecond" => 60,
+            "second" => 60,
             _ => return,
         };
         let ticks = |length| cast(length, DataType::Int64);

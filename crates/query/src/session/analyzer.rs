@@ -20,8 +20,9 @@ use crate::runtime::check_cancelled;
 use crate::semantics::{ids, instants, numbers, released, text_numbers, times, zones};
 use crate::upstream::{
     aggregate_orders, aggregate_shortcuts, arithmetic, case_branches, coarser_times, correlated,
-    empty_subqueries, equal_projections, ignored_arguments, in_elements, in_lists, in_subqueries,
-    lossy_casts, multisets, offsets, regexes, similar_to, volatile, window_frames,
+    distant_years, empty_subqueries, equal_projections, filtered_arguments, fractions,
+    ignored_arguments, in_elements, in_lists, in_subqueries, lossy_casts, multisets, offsets,
+    recursive_fields, regexes, set_comparisons, similar_to, volatile, window_frames,
 };
 
 /// DataFusion's analyzer rules between ours.
@@ -49,6 +50,8 @@ impl AnalyzerRule for BeforeCoercion {
             let node = rewrite_expressions(node, &mut |expr, schema| {
                 expansion::check_sizes(expr, schema)?;
                 ignored_arguments::correct(expr)?;
+                set_comparisons::use_in(expr);
+                filtered_arguments::correct(expr, schema);
                 aggregate_orders::correct(expr);
                 text_numbers::read_paths_as_numbers(expr, schema);
                 text_numbers::compare_ids_as_text(expr, schema);
@@ -66,7 +69,7 @@ impl AnalyzerRule for BeforeCoercion {
                 types_changed |= arithmetic::correct(expr, schema);
                 types_changed |=
                     correlated::correct(expr, schema)? || empty_subqueries::correct(expr);
-                Ok(())
+                set_comparisons::correct(expr)
             })?;
             Ok(Transformed::yes(if types_changed {
                 node.recompute_schema()?
@@ -104,6 +107,8 @@ impl AnalyzerRule for AfterCoercion {
                 times::avoid_nanoseconds(expr, schema);
                 zones::resolve_local_times(expr, schema);
                 times::compare_lengths(expr, schema);
+                fractions::correct(expr, schema);
+                distant_years::correct(expr, schema);
                 numbers::correct(expr, schema)?;
                 released::allow_negatives(expr);
                 in_lists::correct(expr);
@@ -121,6 +126,7 @@ impl AnalyzerRule for AfterCoercion {
                 in_subqueries::correct(&mut filter.predicate, filter.input.schema())?;
                 conjunctions::keep_balanced(&mut filter.predicate);
             }
+            recursive_fields::correct(&mut node)?;
             projections.correct(&mut node);
             Ok(Transformed::yes(node))
         })?;

@@ -30,6 +30,7 @@ use crate::upstream::constant_keys::KeepConstantKeys;
 use crate::upstream::distinct_limits::UnlimitSortedDistinct;
 use crate::upstream::join_filters::BelowJoins;
 use crate::upstream::mirrored_equalities::ConstantsLast;
+use crate::upstream::padded_constants::ForgetPaddedConstants;
 use crate::upstream::unique_keys::{DEPENDENT_RULES, ForgetWrongKeys};
 use crate::upstream::volatile::{self, UnlessVolatile};
 
@@ -92,7 +93,11 @@ fn common() -> Result<Vec<PhysicalRule>> {
     }
     replace(&mut rules, &aggregate_statistics::rule(), |_| Vec::new())?;
     replace(&mut rules, &EnsureRequirements::new(), |rule| {
-        vec![rule, Arc::new(KeepConstantKeys)]
+        vec![
+            Arc::new(ForgetPaddedConstants),
+            rule,
+            Arc::new(KeepConstantKeys),
+        ]
     })?;
     for filters in [
         FilterPushdown::new(),
