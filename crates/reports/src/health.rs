@@ -8,6 +8,7 @@ use watershed_alerts::{EVENT_NAME, SERIES_NAME};
 use watershed_panels::{Labels, Measure, Query, QueryKind};
 use watershed_query::{Frame, QueryError, search_condition};
 use watershed_schema::sql::literal;
+use watershed_supervision::boxed;
 use watershed_traces::{Scope, Tallies};
 
 use crate::services::{self, REQUESTS, Steps};
@@ -233,6 +234,7 @@ impl Reader {
     }
 
     /// The health of the services of an environment, or of all if it is empty.
+    #[boxed]
     pub async fn health(&self, to_us: i64, environment: &str) -> Result<Health, QueryError> {
         let day = Scope::of(to_us - EXPECTED_US, to_us);
         let (steps, statements) = (Steps::of(&day), Statements::new(to_us, environment)?);
