@@ -304,6 +304,12 @@ impl<'r, 'a> Event<'r, 'a> {
                     let version = row.text(Slot::SystemVersion).unwrap_or_default();
                     visit.write(out, Column::OsVersion, version);
                 }
+                Slot::Screen
+                    if self.call == Call::Screen
+                        && row.get(Slot::Text(Column::PageTitle)).is_none() =>
+                {
+                    visit.write(out, Column::PageTitle, &found.text);
+                }
                 Slot::Text(column) => visit.write(out, column, &found.text),
                 _ => {}
             }

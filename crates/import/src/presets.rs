@@ -20,6 +20,8 @@ pub(crate) enum Slot {
     /// The call of a Segment message.
     Call,
     Category,
+    /// The name of a screen of an app.
+    Screen,
     /// An id that is a user's or a device's.
     Distinct,
     /// The id that an identify or alias call links.
@@ -86,6 +88,7 @@ const SEGMENT: Paths = &[
     (Slot::Session, "context.sessionId context_session_id"),
     (Slot::Call, "type"),
     (Slot::Category, "category"),
+    (Slot::Screen, "name properties.name"),
     (Slot::Linked, "previousId"),
     (Slot::Group, "groupId"),
     (Slot::Traits, "traits context.traits"),
@@ -182,6 +185,7 @@ const POSTHOG: Paths = &[
     (Slot::Profile, "person_properties"),
     (Slot::Groups, "properties.$groups"),
     (Slot::Url, "properties.$current_url"),
+    (Slot::Screen, "properties.$screen_name"),
     (Slot::Text(Column::HttpReferrer), "properties.$referrer"),
     (
         Slot::Text(Column::HttpUserAgent),
@@ -261,6 +265,10 @@ const GA4: Paths = &[
     (Slot::Properties, "event_params"),
     (Slot::Profile, "user_properties"),
     (Slot::Url, "event_params.page_location"),
+    (
+        Slot::Screen,
+        "event_params.firebase_screen event_params.firebase_screen_class",
+    ),
     (Slot::Country, "geo.country"),
     (Slot::Text(Column::GeoCity), "geo.city"),
     (

@@ -233,36 +233,49 @@ impl Envelope<'_> {
         row.name(&name(call, record)?);
         row.text(Column::ActorId, user);
         row.text(Column::AnonymousId, anonymous);
-        let sent = self.write_time(original, record, row)?;
         let raw_context = record.raw("context").or(self.context);
         let about = context::About::of(raw_context, call, record);
+        let sent = self.write_time(original, record, &about, row)?;
         about.write(&self.application, row);
         row.json(Column::Context, raw_context);
         row.json(Column::Properties, record.raw("properties"));
-        row.data(rest(record, sent));
+        row.data(rest(record, original, sent));
         Ok(())
     }
 
-    /// A message with `receivedAt` was exported from a system that has corrected its time already.
-    /// Returns the times by the sender's clock, if both are known.
+    /// A message with `receivedAt` was exported from a system that has corrected its time already. A
+    /// `timestamp` beside an `originalTimestamp` was given by the application, as in RudderStack's SDKs.
+    /// Returns `sentAt`.
     fn write_time(
         &self,
         original: Option<i64>,
         record: &Object<'_>,
+        about: &context::About<'_, '_>,
         row: &mut Row<'_, '_>,
-    ) -> Result<Option<(i64, i64)>, Fault> {
-        let sent = original.zip(record.time("sentAt")?.or(self.sent_at));
+    ) -> Result<Option<i64>, Fault> {
+        let sent = record.time("sentAt")?.or(self.sent_at);
         let time = if record.has("receivedAt") {
             let received = || record.time("receivedAt").or_absent();
             record.time("timestamp")?.or(original).or_else(received)
+        } else if let Some(given) = given_time(record, original) {
+            Some(given)
         } else {
             let received = row.context().received_at_us;
-            let offset = sent.map_or(0, |(_, sent)| clock::offset_us(sent, received));
+            let mut offset = sent.map_or(0, |sent| clock::offset_us(sent, received));
+            if offset > 0 && about.fixes_sent_at() {
+                offset = 0;
+            }
             original.map(|original| original.saturating_add(offset))
         };
         row.time(time)?;
         Ok(sent)
     }
+}
+
+/// The `timestamp` of a message that has another time as its `originalTimestamp`.
+fn given_time(record: &Object<'_>, original: Option<i64>) -> Option<i64> {
+    let given = record.time("timestamp").or_absent();
+    given.filter(|_| given != original)
 }
 
 fn name<'a>(call: Call, record: &Object<'a>) -> Result<Cow<'a, str>, Fault> {
@@ -301,12 +314,16 @@ const KNOWN: [&str; 12] = [
     "traits",
 ];
 
-/// The fields without a column, such as `integrations`, `category` and `previousId`.
-fn rest(record: &Object<'_>, times: Option<(i64, i64)>) -> Option<String> {
+/// The fields without a column, such as `integrations`, `category` and `previousId`, and the times by
+/// the sender's clock wherever the row may have another one.
+fn rest(record: &Object<'_>, original: Option<i64>, sent: Option<i64>) -> Option<String> {
     let mut rest = record.rest(&KNOWN);
-    if let Some((original, sent)) = times {
+    let may_differ = sent.is_some() || given_time(record, original).is_some();
+    if let Some(original) = original.filter(|_| may_differ) {
         rest.raw("originalTimestamp", &quoted(&json::iso(original)));
-        rest.raw("sentAt", &quoted(&json::iso(sent)));
+        if let Some(sent) = sent {
+            rest.raw("sentAt", &quoted(&json::iso(sent)));
+        }
     }
     rest.finish()
 }

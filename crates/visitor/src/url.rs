@@ -1,6 +1,7 @@
 //! The host, the route and the parameters of a URL. Any text is accepted.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use percent_encoding::percent_decode_str;
 
@@ -50,7 +51,11 @@ pub fn route(url: &str) -> String {
     }
 }
 
-/// A number, also with a prefix or a slug, a UUID, a hash, a random token or an e-mail address.
+/// The numbers that are read as a year in a slug. The range is short, because an id in it goes unmasked.
+const YEARS: Range<&str> = "1990".."2040";
+
+/// A number, also with a prefix or a slug, a UUID, a hash, a random token or an e-mail address. A year
+/// in a slug is none, unless the slug is all capitals, like the key of a ticket.
 fn is_id(segment: &str) -> bool {
     let is_number = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     let is_random = |word: &str| {
@@ -60,9 +65,11 @@ fn is_id(segment: &str) -> bool {
         word.len() >= 8 && !word.contains('%') && changes.count() >= if is_hex { 1 } else { 3 }
     };
     let stem = segment.split('.').next().unwrap_or(segment);
+    let is_slug = stem.contains(|any: char| any.is_lowercase() || any == '%' || !any.is_ascii());
+    let is_year = |word: &str| is_slug && word.len() == 4 && YEARS.contains(&word);
     let mut words = stem.split(['-', '_']);
     is_number(stem)
-        || words.any(|word| word.len() >= 3 && is_number(word) || is_random(word))
+        || words.any(|word| word.len() >= 3 && is_number(word) && !is_year(word) || is_random(word))
         || segment.contains('.') && (segment.contains("%40") || segment.find('@') > Some(0))
 }
 
@@ -149,6 +156,20 @@ mod tests {
             "/app/#!/tickets/:id"
         );
         assert_eq!(route("/docs/7#part/2"), "/docs/:id");
+    }
+
+    #[test]
+    fn route_keeps_a_year_in_a_slug() {
+        let slugs = "roadmap-2026 2026-01-04-release-notes Rust-2018.html report_2019.pdf план-2026 \
+            %D0%BF%D0%BB%D0%B0%D0%BD-2026";
+        for slug in slugs.split_whitespace() {
+            assert_eq!(route(&format!("/blog/{slug}")), format!("/blog/{slug}"));
+        }
+        let ids = "2026 2026-01-04 TKT-2026 inv-2026-0042 order-1989 order-2040 order-20260 order-202 \
+            roadmap-2026-64b7f0c2a1d3 550e8400-2026-41d4-a716-446655440000";
+        for id in ids.split_whitespace() {
+            assert_eq!(route(&format!("/blog/{id}")), "/blog/:id", "{id}");
+        }
     }
 
     proptest! {

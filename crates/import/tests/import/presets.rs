@@ -65,6 +65,29 @@ fn segment_messages_and_tables() {
 }
 
 #[test]
+fn screens_have_their_name_as_title() {
+    let segment = |call| json!({ "type": call, "event": "e", "name": "Cart", "userId": "u", "timestamp": "2023-05-01" });
+    let ga4 = json!({ "event_name": "screen_view", "event_timestamp": 1_682_935_201_000_000_i64, "user_pseudo_id": "a",
+        "event_params": [{ "key": "firebase_screen", "value": { "string_value": "Cart" } }] });
+    let screen = posthog("$screen", "a", 0, r#""$screen_name":"Cart""#);
+    for (preset, text, expected) in [
+        (
+            Preset::Segment,
+            segment("screen").to_string(),
+            "screen_view Cart",
+        ),
+        (Preset::Segment, segment("track").to_string(), "e -"),
+        (Preset::PostHog, screen, "screen_view Cart"),
+        (Preset::Ga4, ga4.to_string(), "screen_view Cart"),
+    ] {
+        assert_eq!(
+            read(preset, &text).shown("event_name page_title"),
+            [expected]
+        );
+    }
+}
+
+#[test]
 fn posthog_tells_devices_from_users() {
     let row = |event: &str, id: &str, properties: Value| {
         json!({ "event": event, "distinct_id": id, "timestamp": "2023-05-01", "properties": properties.to_string() }).to_string() + "\n"

@@ -45,9 +45,9 @@ impl Paths {
         let mut label = Field::optional("label", field)?.as_ref().map(Field::text);
         if let Some(route) = label.as_mut().filter(|_| is_page) {
             let is_view = col(Column::EventType.name()).eq(lit(EventType::Page.as_str()));
-            *route = when(is_view, route.clone())
-                .end()
-                .map_err(QueryError::internal)?;
+            // A screen of an app has a name, but no path.
+            let page = coalesce(vec![route.clone(), col(Column::PageTitle.name())]);
+            *route = when(is_view, page).end().map_err(QueryError::internal)?;
         }
         let filters = filter::check("filters", &request.filters)?;
         let name = col(Column::EventName.name());

@@ -64,6 +64,16 @@ impl<'r, 'a> About<'r, 'a> {
         row.json(Column::Traits, self.traits);
     }
 
+    /// These libraries write `sentAt` when they close a batch, and keep it through all retries. An old one
+    /// thus means that the device was offline, and says nothing about its clock.
+    pub(super) fn fixes_sent_at(&self) -> bool {
+        let library = level(&self.context, "library").text("name").or_absent();
+        matches!(
+            library.as_deref(),
+            Some("analytics-kotlin" | "analytics-swift" | "Analytics-CSharp")
+        )
+    }
+
     /// A page call says it in its properties, the others in `context.page`.
     fn write_page(&self, row: &mut Row<'_, '_>) {
         let either = |name| {
@@ -93,10 +103,12 @@ impl<'r, 'a> About<'r, 'a> {
         if !self.call.is_view() {
             return self.page.text("title").or_absent();
         }
-        self.record
-            .text("name")
-            .or_absent()
+        // RudderStack's mobile SDKs name a screen in its properties.
+        let screen =
+            || (self.properties.text("name").or_absent()).filter(|_| self.call == Call::Screen);
+        (self.record.text("name").or_absent())
             .or_else(|| self.properties.text("title").or_absent())
+            .or_else(screen)
     }
 
     fn write_device(&self, row: &mut Row<'_, '_>) {

@@ -174,3 +174,61 @@ fn slow_requests_and_corrected_messages_keep_their_time() {
         );
     }
 }
+
+/// The time of a message of that library, in milliseconds, and its `data`.
+fn time_and_data(library: &str, mut message: Value) -> (i64, String) {
+    message["userId"] = json!("u");
+    message["context"] = json!({ "library": { "name": library } });
+    let row = row("/v1/page", &message.to_string());
+    let time_us: i64 = row["timestamp"].parse().expect("a number");
+    (time_us / 1000, row.get("data").cloned().unwrap_or_default())
+}
+
+#[test]
+fn given_timestamp_wins_over_the_original_one() {
+    let (now_ms, october_ms) = (NOW_US / 1000, 1_760_000_000_000_i64);
+    for clock_ms in [now_ms, now_ms - 3_600_000] {
+        let mut message = json!({ "timestamp": october_ms, "originalTimestamp": clock_ms });
+        for sent in [None, Some(clock_ms)] {
+            message["sentAt"] = json!(sent);
+            let (time_ms, data) = time_and_data("analytics-node", message.clone());
+            assert_eq!(time_ms, october_ms, "{message}");
+            assert!(
+                data.contains(r#""originalTimestamp":"2026-09-21T"#),
+                "{data}"
+            );
+        }
+        // One that is a copy, or no time, leaves the clock to be corrected.
+        for timestamp in [json!(clock_ms), json!("soon")] {
+            message["timestamp"] = timestamp;
+            assert_eq!(time_and_data("analytics-node", message.clone()).0, now_ms);
+        }
+    }
+}
+
+#[test]
+fn late_batch_with_a_fixed_sent_at_keeps_its_time() {
+    let (now_ms, days_ms) = (NOW_US / 1000, 2 * 86_400_000);
+    let at = |clock_ms: i64| json!({ "timestamp": clock_ms, "sentAt": clock_ms });
+    for library in ["analytics-kotlin", "analytics-swift", "Analytics-CSharp"] {
+        assert_eq!(
+            time_and_data(library, at(now_ms - days_ms)).0,
+            now_ms - days_ms
+        );
+        // No delay explains a clock that is ahead.
+        assert_eq!(time_and_data(library, at(now_ms + days_ms)).0, now_ms);
+    }
+    let (moved_ms, data) = time_and_data("analytics.js", at(now_ms - days_ms));
+    assert_eq!(moved_ms, now_ms);
+    assert!(
+        data.contains(r#""originalTimestamp":"2026-09-19T14:13:20"#),
+        "{data}"
+    );
+}
+
+#[test]
+fn screen_may_be_named_in_its_properties() {
+    let message = r#"{"userId":"u","event":"Cart","properties":{"name":"Cart"}}"#;
+    assert_eq!(row("/v1/screen", message)["page_title"], "Cart");
+    assert!(!row("/v1/page", message).contains_key("page_title"));
+}

@@ -125,6 +125,36 @@ async fn sessions_and_paths_are_those_of_the_oracle() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn paths_by_page_name_each_screen() {
+    let world = world(LIMITS).await;
+    let events = [
+        ("page", "screen_view", json!({ "page_title": "Home" })),
+        ("page", "Shop.screen_view", json!({ "page_title": "Cart" })),
+        ("track", "Buy", json!({ "page_title": "Cart" })),
+        (
+            "page",
+            "page_view",
+            json!({ "page_title": "Plans", "http_path": "/blog/roadmap-2026" }),
+        ),
+        ("page", "screen_view", json!({})),
+    ];
+    let events = (0..).zip(events).map(|(second, (kind, name, mut event))| {
+        event["timestamp"] = json!(second);
+        event["event_type"] = json!(kind);
+        event["event_name"] = json!(name);
+        event["actor_id"] = json!("u");
+        event
+    });
+    world.push_columns("shop", &Vec::from_iter(events));
+    let asked = request(json!({ "event": { "event": "*" }, "label": "page", "depth": 4 }));
+    let answer = world.engine.paths(&tenant("shop"), &asked, DAY0_US).await;
+    assert_eq!(
+        answer.expect("an answer").paths[0].labels,
+        ["Home", "Cart", "Buy", "/blog/roadmap-2026", "screen_view"]
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn sessions_beyond_the_memory_limit_are_refused() {
     let world = world(watershed_query::Limits {
         memory_bytes: 1 << 20,
