@@ -175,8 +175,8 @@ def outliers(client: Client, low_ms: int, high_ms: int, step_s: int = 0) -> Any:
     return [(entry["field"], entry["values"][0]) for entry in found["different"]]
 
 
-def dropout(client: Client, step: int, is_exact: bool = False) -> Any:
-    body = {"funnel": client.bounds | FUNNEL, "step": step, "limit": 40} | client.options(sample=not is_exact)
+def dropout(client: Client, step: int) -> Any:
+    body = {"funnel": client.bounds | FUNNEL, "step": step, "limit": 40}
     return client.send("/v1/analytics/dropoff", body=body)["features"]
 
 
@@ -248,7 +248,6 @@ def samples(from_s: int) -> Iterator[Case]:
     )
     yield Case("outliers_slowest", "sample", lambda c: outliers(c, 100, 100_000), "selected")
     yield Case("dropout", "dropout", partial(dropout, step=3), events.DROPOUT_CAUSE, is_ranked=True)
-    yield Case("dropout_exact", "dropout", partial(dropout, step=3, is_exact=True), events.DROPOUT_CAUSE, is_ranked=True)
     yield Case("dropout_minute", "dropout", partial(dropout, step=2), events.MINUTE_DROPOUT_CAUSE, is_ranked=True)
 
 

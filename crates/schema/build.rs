@@ -38,6 +38,7 @@ const ANSWERS: &[&str] = &[
     "DropoffFeature",
     "Coverage",
     "ShardCoverage",
+    "MissingEvent",
     "ApplyRulesResponse",
     "ListRulesResponse",
     "RuleGroup",

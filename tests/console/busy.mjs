@@ -42,10 +42,6 @@ await open("compare");
 await timed("the slowest 5%", () => press(page, "Select the slowest 5%"));
 await open("analytics", { step: steps });
 await timed("the drop-out report", () => press(page, `Why did they drop out before ${steps.at(-1)}?`));
-// Small days are not sampled.
-if (await page.getByRole("button", { name: "Count all" }).count()) {
-  await timed("the same for all actors", () => press(page, "Count all"));
-}
 for (const tab of ["counts", "cohorts", "sessions", "paths"]) await open("analytics", { tab });
 for (const name of ["services", "product"]) await open("dashboards", { name });
 await close();

@@ -185,3 +185,31 @@ test("sessions and paths", async () => {
   await visit(page, server, "analytics", { ...RANGE, tab: "paths", around: "Paid", direction: "before" });
   assert.match((await texts("tbody tr")).join(), /^2100%\/ → (identify → )?Checkout → Paid$/);
 });
+
+test("funnel: those who still have time are apart, steps after the range count, and unseen requests are unknown", async () => {
+  const ago = (/** @type {number} */ hours) => new Date(Date.now() - hours * 3_600_000).toISOString();
+  const step = (actor_id, event_name, hours) => ({ event_type: "track", event_name, actor_id, timestamp: ago(hours) });
+  await server.send([
+    step("gone", "Trial", 30),
+    step("waiting", "Trial", 30),
+    step("waiting", "Trial", 5),
+    step("slow", "Trial", 5),
+    step("slow", "Upgrade", 1),
+    step("later", "Trial", 2),
+  ]);
+  await visit(page, server, "analytics", { from: ago(48), to: ago(3), step: ["Trial", "Upgrade"] });
+  assert.deepEqual(await texts(".stats dt"), ["Conversion so far", "Entered", "Completed", "Still have time"]);
+  for (const [label, people] of [
+    ["1 dropped off", ["gone"]],
+    ["1 still have time", ["waiting"]],
+    ["1 · 33.3%", ["slow"]],
+  ]) {
+    await press(page, `Upgrade: ${label}`);
+    assert.deepEqual(await listed(), people);
+  }
+  await press(page, "Why did they drop out before Upgrade?");
+  assert.match(
+    await page.locator(".reasons").innerText(),
+    /1 left\s+1 still have time\s+1 went on.*No request names one of these actors.*The reason is unknown/s,
+  );
+});

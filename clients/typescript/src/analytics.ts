@@ -38,6 +38,8 @@ export interface Estimate {
 export interface FunnelStep {
   event: string;
   actors: number;
+  /** Those who reached the previous step, and still have time for this one. */
+  undecided?: number;
   /** The share of the first step's actors. */
   from_first: number;
   from_previous: number;
@@ -45,7 +47,10 @@ export interface FunnelStep {
   median_ms?: number | null;
   p90_ms?: number | null;
   conversion?: Estimate | null;
+  /** From the baseline, after `compared_ms` for both groups. */
   difference?: Estimate | null;
+  compared_ms?: number | null;
+  significant?: boolean;
 }
 
 export interface Funnel {
@@ -206,6 +211,11 @@ export class FunnelQuery<Result = Funnel> extends Query<Result, AnyProperties> {
     return this.with({ within: duration });
   }
 
+  /** The range selects only the first step; the others may come after its end. */
+  follow(): this {
+    return this.with({ follow: true });
+  }
+
   /** Splits by the value that the event of the first step has. */
   by(field: Field<AnyProperties>): FunnelQuery<Funnel[]> {
     return new FunnelQuery(this.connection, { ...this.request, by: fieldText(field) });
@@ -218,6 +228,11 @@ export class FunnelQuery<Result = Funnel> extends Query<Result, AnyProperties> {
 
 export class CohortQuery extends Query<Cohort[], AnyProperties> {
   protected readonly route = "cohort";
+
+  /** The range selects only the anchor; activity after its end counts too. */
+  follow(): this {
+    return this.with({ follow: true });
+  }
 
   /** Splits by the value that the first anchor event has. */
   by(field: Field<AnyProperties>): this {

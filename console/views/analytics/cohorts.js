@@ -51,13 +51,12 @@ export const cohorts = {
       periods: PERIODS,
       actor: scope.actor.id,
       by: param("by"),
+      follow: true,
     };
-    const [response, ...hints] = await Promise.all([
-      analyse("cohort", scope.request(fields), signal),
-      ...["anchor", "activity"].map((key) =>
-        unknownEvent(param(key, ANY), scope, (name) => change({ [key]: name }), signal),
-      ),
-    ]);
+    const response = await analyse("cohort", scope.request(fields), signal);
+    const hints = ["anchor", "activity"].map((key) =>
+      unknownEvent(response, param(key, ANY), (name) => change({ [key]: name })),
+    );
     /** @type {Row[]} */
     const rows = response.cohorts;
     if (rows.length === 0)
@@ -105,7 +104,7 @@ export const cohorts = {
 
   async group([start, position, group = "-"], { range }) {
     const [anchor, activity] = [param("anchor", ANY), param("activity", ANY)].map(eventSql);
-    const first = `min(timestamp) FILTER (WHERE ${anchor})`;
+    const first = `min(timestamp) FILTER (WHERE ${anchor} AND timestamp <= '${iso(range.to)}')`;
     const [cohort, active] = [0, Number(position)].map((index) => addPeriods(Date.parse(start), period(), index));
     const having = [
       `${first} >= '${iso(Math.max(cohort, range.from))}' AND ${first} < '${iso(addPeriods(cohort, period(), 1))}'`,
@@ -118,7 +117,8 @@ export const cohorts = {
           group,
         ),
       );
-    const time = param("first") === "in_range" ? rangeSql(range) : `timestamp <= '${iso(range.to)}'`;
+    const to = Math.max(range.to, addPeriods(active, period(), 1));
+    const time = param("first") === "in_range" ? rangeSql({ ...range, to }) : `timestamp <= '${iso(to)}'`;
     return {
       title: `Cohort of ${date(start)}, active in ${period()} ${position}`,
       where: `${time} AND (${anchor} OR ${activity})`,

@@ -34,17 +34,16 @@ export const counts = {
     if (needsField() && !param("field")) return [h("p", "alert muted", "Name the field that holds the number.")];
     const name = param("name", ANY);
     const fields = {
-      ...(name === ANY ? { filters: [eventSql(ANY)] } : { event: name }),
+      event: name,
       aggregate: measure(),
       ...(needsField() && { field: param("field") }),
       ...(measure() === "percentile" && { q: 0.5 }),
       ...(measure() === "unique" && { actor: scope.actor.id }),
     };
     const request = scope.request(fields);
-    const [whole, { points }, hint] = await Promise.all([
+    const [whole, { points }] = await Promise.all([
       analyse("track", request, signal),
       analyse("track", { ...request, by: param("by"), every: every() }, signal),
-      unknownEvent(name, scope, (name) => change({ name }), signal),
     ]);
     const subject = measure() === "unique" ? ` ${scope.actor.many}` : needsField() ? ` of ${param("field")}` : "";
     const label = (MEASURES[measure()] ?? measure()) + subject;
@@ -58,7 +57,7 @@ export const counts = {
       unit: format && (format === duration ? "ms" : "By"),
     });
     return [
-      hint,
+      unknownEvent(whole, name, (name) => change({ name })),
       whole.skipped > 0 &&
         h("p", "alert warn hint", `Skipped ${plural(whole.skipped, "event")} whose ${param("field")} is not a number.`),
       card(

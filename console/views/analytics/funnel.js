@@ -3,7 +3,7 @@
 import { quote } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
 import { count, duration, percent, points } from "../../lib/format.js";
-import { rangeSql } from "../../lib/time.js";
+import { iso, parseDuration, rangeSql } from "../../lib/time.js";
 import { param, setParams } from "../../lib/url.js";
 import { keepActions } from "../../ui/keep.js";
 import { button, card, empty, heading, muted, stats } from "../../ui/parts.js";
@@ -20,6 +20,11 @@ const WINDOWS = { "10m": "10 minutes", "1h": "1 hour", "1d": "1 day", "7d": "7 d
 const CALLS = ["identify", "alias", "group"];
 const OFFERED_MAX = 12;
 const GROUPS_MAX = 50;
+/** The parts of a bar. @type {Record<string, string>} */
+const TITLES = { reached: "Reached", undecided: "Still have time for", lost: "Dropped off before" };
+
+/** @param {Row[]} steps */
+const undecided = (steps) => steps.reduce((sum, step) => sum + step.undecided, 0);
 
 /** @type {import("./view.js").Report} */
 export const funnel = {
@@ -33,10 +38,9 @@ export const funnel = {
         card(empty("Build a funnel", "Choose the events that lead to a goal, in their order."), offers(scope, 0)),
       ];
     const request = await funnelRequest(scope);
-    const [whole, split, ...hints] = await Promise.all([
+    const [whole, split] = await Promise.all([
       analyse("funnel", request, signal),
       param("by") ? analyse("funnel", { ...request, by: param("by") }, signal) : undefined,
-      ...given.map(({ name }, index) => unknownEvent(name, scope, (name) => editStep(index, { name }), signal)),
     ]);
     /** @type {Row[]} */
     const steps = whole.groups[0].steps;
@@ -47,15 +51,17 @@ export const funnel = {
       display: "bars",
     });
     return [
-      ...hints,
+      ...given.map(({ name }, index) => unknownEvent(whole, name, (name) => editStep(index, { name }))),
       card(
         h(
           "div",
           "row figures",
           stats({
-            Conversion: percent(last.from_first),
+            [undecided(steps) > 0 ? "Conversion so far" : "Conversion"]:
+              steps[0].actors > 0 ? percent(last.from_first) : "–",
             Entered: scope.counted(steps[0].actors),
             Completed: count(last.actors),
+            ...(undecided(steps) > 0 && { "Still have time": count(undecided(steps)) }),
           }),
           keepActions(panel, { last: DEFAULT_RANGE }),
         ),
@@ -70,11 +76,17 @@ export const funnel = {
     const steps = readSteps();
     const index = Number(position);
     const conditions = steps.map((step) => `(${eventSql(step.name)} AND ${filterSql(step)})`);
-    const reached = `window_funnel(${quote(param("within", WITHIN))}, timestamp, _shard, _seq, ${conditions})`;
+    conditions[0] = `(${conditions[0]} AND ${rangeSql(scope.range)})`;
+    const within = param("within", WITHIN);
+    const withinMs = parseDuration(within);
+    const reached = `window_funnel(${quote(within)}, timestamp, _shard, _seq, ${conditions})`;
+    const hasTime = `bool_or(${conditions[0]} AND timestamp > '${iso(Date.now() - withinMs)}')`;
     return {
-      title: `${kind === "lost" ? "Dropped off before" : "Reached"} ${eventLabel(steps[index].name)}`,
-      where: `${rangeSql(scope.range)} AND (${conditions.join(" OR ")})`,
-      having: `${reached} ${kind === "lost" ? "=" : ">"} ${index}`,
+      title: `${TITLES[kind] ?? TITLES.reached} ${eventLabel(steps[index].name)}`,
+      where: `${rangeSql({ ...scope.range, to: scope.range.to + withinMs })} AND (${conditions.join(" OR ")})`,
+      having: ["lost", "undecided"].includes(kind)
+        ? `${reached} = ${index} AND ${kind === "lost" ? "NOT " : ""}${hasTime}`
+        : `${reached} > ${index}`,
     };
   },
 };
@@ -108,7 +120,8 @@ function offers({ names }, index) {
 /** @param {Row} step @param {number} index @param {Row[]} steps */
 function column(step, index, steps) {
   const { name, where } = readSteps()[index];
-  const lost = index > 0 ? steps[index - 1].actors - step.actors : 0;
+  const missing = index > 0 ? steps[index - 1].actors - step.actors : 0;
+  const lost = missing - step.undecided;
   /** @param {string} kind @param {number} people @param {string} label */
   const bar = (kind, people, label) =>
     people > 0 &&
@@ -124,17 +137,22 @@ function column(step, index, steps) {
       "div",
       "bars",
       bar("lost", lost, `${count(lost)} dropped off`),
+      bar("undecided", step.undecided, `${count(step.undecided)} still have time`),
       bar("reached", step.actors, `${count(step.actors)} · ${percent(step.from_first)}`),
     ),
     h("h2", { class: "clip", title: name }, muted(`${index + 1}. `), eventLabel(name)),
     where && h("span", "mono muted clip", where),
     index > 0 && muted(`${percent(step.from_previous)} of step ${index}`),
     typeof step.median_ms === "number" && muted(`median ${duration(step.median_ms)}, p90 ${duration(step.p90_ms)}`),
-    lost > 0 &&
-      button("Why did they drop out?", () => setParams({ why: index, people: ["lost", `${index}`] }), {
-        class: "small why",
-        "aria-label": `Why did they drop out before ${eventLabel(name)}?`,
-      }),
+    missing > 0 &&
+      button(
+        "Why did they drop out?",
+        () => setParams({ why: index, people: [lost > 0 ? "lost" : "undecided", `${index}`] }),
+        {
+          class: "small why",
+          "aria-label": `Why did they drop out before ${eventLabel(name)}?`,
+        },
+      ),
   );
 }
 
@@ -160,10 +178,11 @@ function comparison(groups) {
   function difference({ steps, is_baseline }) {
     const { value, low, high } = steps.at(-1).difference ?? {};
     if (value === undefined) return is_baseline && muted("baseline");
-    const verdict = low > 0 ? ["good", "better"] : high < 0 ? ["bad", "worse"] : ["muted", "may be chance"];
+    const { significant, compared_ms } = steps.at(-1);
+    const verdict = !significant ? ["muted", "may be chance"] : value > 0 ? ["good", "better"] : ["bad", "worse"];
     return [
       `${points(value)} `,
-      muted(`(${points(low)} to ${points(high)}) `),
+      muted(`(${points(low)} to ${points(high)}) after ${duration(compared_ms)} `),
       h("span", `badge ${verdict[0]}`, verdict[1]),
     ];
   }
@@ -173,12 +192,15 @@ function comparison(groups) {
     heading(
       `By ${param("by")}`,
       groups.length > shown.length && muted(`The largest ${shown.length} of ${count(groups.length)}.`),
-      muted("With 95% confidence intervals"),
+      muted("With 95% confidence intervals. Groups are compared after equal times."),
     ),
     table(shown, [
       { title: "Group", cell: (group) => group.group ?? muted(NOT_SET) },
       { title: "Steps", cell: ({ steps }) => steps.map((/** @type {Row} */ step) => count(step.actors)).join(" → ") },
       { title: "Conversion", cell: conversion },
+      ...(shown.some(({ steps }) => undecided(steps) > 0)
+        ? [{ title: "Still have time", cell: (/** @type {Row} */ { steps }) => count(undecided(steps)) }]
+        : []),
       { title: "Difference in points", cell: difference },
     ]),
   );

@@ -43,10 +43,9 @@ export const paths = {
       label: param("label") === "event" ? "" : "page",
       actor: scope.actor.id,
     });
-    const [{ paths, sessions }, hint] = await Promise.all([
-      analyse("paths", request, signal),
-      unknownEvent(name, scope, (around) => change({ around }), signal),
-    ]);
+    const response = await analyse("paths", request, signal);
+    const { paths, sessions } = response;
+    const hint = unknownEvent(response, name, (around) => change({ around }));
     if (sessions === 0) return [hint, card(empty("No paths", "No session has this event in this time range."))];
     const outward = paths.map((/** @type {Row} */ path) => ({
       ...path,

@@ -36,7 +36,7 @@ export function funnelFields(scope) {
     ...eventStep(step.name),
     filters: step.where ? [filterSql(step)] : [],
   }));
-  return { steps, within: param("within", WITHIN), actor: scope.actor.id };
+  return { steps, within: param("within", WITHIN), actor: scope.actor.id, follow: true };
 }
 
 /** @param {import("./scope.js").Scope} scope */

@@ -67,7 +67,7 @@ export default function analytics(page, signal) {
       const form = h("div", "card options");
       const [chart, reasons, list] = ["stack", "card reasons", "card people"].map((className) => region(className));
       const keys = [...report.inputs, "q", "actor", "humans"];
-      watch([...keys, "people", "why", "exact"], loading, async () => {
+      watch([...keys, "people", "why"], loading, async () => {
         const inputs = keys.map(params);
         const scope = () => readScope(range, names);
         const [why, pick] = [param("why"), params("people")];
@@ -76,10 +76,7 @@ export default function analytics(page, signal) {
             rebuild(form, [...report.form(), ...sharedFields()]);
             return report.chart(await scope(), drawing);
           }),
-          reasons.load(
-            [inputs, why, param("exact")],
-            async (ranking) => why && dropoff(Number(why), await scope(), ranking),
-          ),
+          reasons.load([inputs, why], async (ranking) => why && dropoff(Number(why), await scope(), ranking)),
           list.load([inputs, pick], async (listing) => {
             const group = pick.length > 0 && (await report.group?.(pick, await scope()));
             return group && people(group, await scope(), listing);

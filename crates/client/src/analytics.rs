@@ -30,7 +30,7 @@ use crate::services::analytics_service_client::AnalyticsServiceClient;
 use crate::{Client, Service};
 use watch::Watch;
 
-/// In place of a name in a funnel, cohort or path: every event of the types `track` and `page`.
+/// In place of a name: every page view and tracked event.
 pub const ANY_EVENT: &str = "*";
 
 /// A pending result.

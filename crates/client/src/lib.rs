@@ -72,8 +72,8 @@ pub use watershed_schema::proto::{ApiKey, CreateKeyRequest, CreatedKey};
 pub use watershed_schema::proto::{
     CohortEntry, CohortRequest, CohortResponse, Coverage, DropoffFeature, DropoffRequest,
     DropoffResponse, Estimate, EventPath, EventStep, FunnelGroup, FunnelRequest, FunnelResponse,
-    FunnelStep, PathsRequest, PathsResponse, Progress, RatioRequest, RatioResponse, SessionsPoint,
-    SessionsRequest, SessionsResponse, TrackPoint, TrackRequest, TrackResponse,
+    FunnelStep, MissingEvent, PathsRequest, PathsResponse, Progress, RatioRequest, RatioResponse,
+    SessionsPoint, SessionsRequest, SessionsResponse, TrackPoint, TrackRequest, TrackResponse,
 };
 pub use watershed_schema::proto::{
     CountRowsToDeleteResponse, DeadLetter, DeadLetterRow, DescribeClusterResponse,
@@ -84,7 +84,9 @@ pub use watershed_schema::proto::{
 pub use watershed_schema::proto::{
     DeleteSourceMapsRequest, SourceMapFile, StoredSourceMap, UploadSourceMapsRequest,
 };
-pub use watershed_schema::proto::{DeletionPreview, Loss, LossExample, LossGroup};
+pub use watershed_schema::proto::{
+    DeletionPreview, Loss, LossExample, LossGroup, PersonRows, SharedRows,
+};
 pub use watershed_schema::proto::{
     Largest, LargestResponse, PolicyChange, PolicyPreview, RetentionPreview, RetentionWait,
     RulePreview, StoredPolicy, UsageRequest, UsageResponse, UsageRow,

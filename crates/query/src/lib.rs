@@ -62,7 +62,7 @@ pub use progress::Progress;
 pub use runtime::disk::{SpillSettings, SpillUsage};
 pub use runtime::threads::{Threads, request_threads, set_query_niceness};
 pub use runtime::width::of_batch as batch_bytes;
-pub use scan::subset::{SampleSize, Subset, TracePart, runs as sample_runs};
+pub use scan::subset::{SampleSize, Subset, TracePart};
 pub use search_text::{
     SearchPurpose, SearchTerm, TEMPLATE_FIELD, search_condition, search_field, search_purpose,
     search_terms,
@@ -71,4 +71,5 @@ pub use series_cache::MetricSettings;
 pub use sql::{Description, Encoder, Param, ParquetWriter, Rows, SqlQuery};
 pub use usage::UsageSource;
 pub use watershed_execution::history::{History, HistoryStep};
+pub use watershed_execution::messages::closest;
 pub use watershed_execution::metrics::{Charged, Listing, PromQuery};

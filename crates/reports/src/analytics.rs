@@ -14,17 +14,20 @@ macro_rules! range_of {
 }
 
 mod cohort;
+mod differences;
 mod dropoff;
 pub(crate) mod facets;
 mod funnel;
 mod journeys;
+mod missing;
 mod paths;
 mod ratio;
 mod series;
 mod sessions;
-mod statistics;
+pub(crate) mod statistics;
 mod step;
 mod track;
+mod watch;
 
 use futures::future::BoxFuture;
 use watershed_query::{Engine, QueryError};

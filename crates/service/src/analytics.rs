@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt as _};
-use tokio::time::{Instant, MissedTickBehavior, interval_at};
+use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
 use watershed_access::{Caller, Refusal};
 use watershed_actors::now_us;
 use watershed_query::{Engine, JsonPathsRequest, Lookup, Progress, QueryError};
-use watershed_reports::Analytics as _;
+use watershed_reports::{Analytics as _, Reader};
 pub use watershed_schema::proto::analytics_request::Question;
 pub use watershed_schema::proto::analytics_response::Said as Reply;
 use watershed_schema::{TenantId, proto};
@@ -19,6 +19,8 @@ use crate::Service;
 use crate::failure::Failures;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
+/// A hint on the names of events is not worth a longer wait.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Service {
     /// Runs an analytics request. The reply is of the same kind.
@@ -81,7 +83,7 @@ impl Service {
 
 async fn run(engine: &Engine, tenant: &TenantId, request: &Question) -> Result<Reply, QueryError> {
     let now_us = now_us();
-    Ok(match request {
+    let mut reply = match request {
         Question::Track(track) => {
             Reply::Track(Box::pin(engine.track(tenant, track, now_us)).await?)
         }
@@ -103,5 +105,11 @@ async fn run(engine: &Engine, tenant: &TenantId, request: &Question) -> Result<R
         Question::Dropoff(dropoff) => {
             Reply::Dropoff(Box::pin(engine.dropoff(tenant, dropoff, now_us)).await?)
         }
-    })
+    };
+    let reader = Reader::new(engine.clone(), tenant.clone());
+    let lookup = reader.add_missing_events(request, &mut reply);
+    if let Ok(Err(error)) = timeout(LOOKUP_TIMEOUT, lookup).await {
+        tracing::debug!(%error, "the names of events were not looked up");
+    }
+    Ok(reply)
 }

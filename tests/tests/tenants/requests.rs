@@ -338,7 +338,7 @@ impl Grammar {
             ),
             1 => (
                 "/v1/analytics/funnel",
-                json!({ "steps": [view, signup], "within": "1h", "by": by }),
+                json!({ "steps": [view, signup], "within": "1h", "by": by, "follow": true }),
             ),
             2 => (
                 "/v1/analytics/cohort",

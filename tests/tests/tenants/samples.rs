@@ -54,36 +54,3 @@ async fn other_tenants_change_no_sample() {
         assert_eq!(responses::of(&worlds[1], 0, &request).await, alone);
     }
 }
-
-/// Each actor views a product, and every other one, who has another plan, buys it.
-fn visits(actors: usize, text: &str) -> Value {
-    let visit = |n: usize| {
-        let steps = ["Viewed", "Bought"].into_iter().take(2 - n % 2).enumerate();
-        steps.map(move |(step, name)| {
-            json!({
-                "event_type": "track", "event_name": name, "actor_id": format!("u{n}"),
-                "timestamp": format!("2025-03-01T00:{:02}:{:02}.{}{step}Z", n / 120, n / 2 % 60, n % 2),
-                "properties": { "plan": format!("{text}{}", n % 2) },
-            })
-        })
-    };
-    (0..actors).flat_map(visit).collect()
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn other_tenants_change_no_sample_of_actors() {
-    let worlds = worlds(&visits(5_000, "own"), &visits(1_000, SECRET)).await;
-    let steps = json!([{ "event": "Viewed" }, { "event": "Bought" }]);
-    let funnel =
-        json!({ "steps": steps, "within": "1h", "from": "2025-03-01", "to": "2025-03-02" });
-    let request = Request::Post(
-        "/v1/analytics/dropoff",
-        json!({ "funnel": funnel, "step": 2, "sample": true }),
-    );
-    let alone = responses::of(&worlds[0], 0, &request).await;
-    assert!(
-        alone.contains(r#""share":0.2"#) && alone.contains("own1"),
-        "{alone}"
-    );
-    assert_eq!(responses::of(&worlds[1], 0, &request).await, alone);
-}

@@ -90,6 +90,20 @@ impl Common {
         })
     }
 
+    /// Prints a note beside a chart.
+    fn note(&self, text: &str) {
+        if !self.json {
+            out::print_note(text);
+        }
+    }
+
+    /// Names `--follow` if the range may hide what actors did later.
+    fn suggest_following(&self, follows: bool) {
+        if self.to.is_some() && !follows {
+            self.note("events after --to are not counted; --follow counts them");
+        }
+    }
+
     /// Explains why no events with these names were found.
     async fn explain_empty(&self, client: &Client, names: &[&str]) {
         self.explain(client, "no matching events", names).await;

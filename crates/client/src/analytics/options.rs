@@ -157,6 +157,12 @@ impl Funnel {
         self
     }
 
+    /// The range selects only the first step; the others may come after its end.
+    pub fn follow(mut self) -> Self {
+        self.request.follow = true;
+        self
+    }
+
     /// The time is measured from each step to the next, not from the first.
     pub fn from_step_to_step(mut self) -> Self {
         "step".clone_into(&mut self.request.window);
@@ -189,6 +195,12 @@ impl Cohort {
     /// Counts an actor as new at their first anchor event in the range, even if they had earlier ones.
     pub fn first_in_range(mut self) -> Self {
         "in_range".clone_into(&mut self.request.first);
+        self
+    }
+
+    /// The range selects only the anchor; activity after its end counts too.
+    pub fn follow(mut self) -> Self {
+        self.request.follow = true;
         self
     }
 

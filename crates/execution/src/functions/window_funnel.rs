@@ -32,7 +32,7 @@ pub struct WindowFunnel {
 pub(crate) enum Form {
     /// Words first; the answer is the number of steps.
     Sql,
-    /// The answer is the attempt: times of its steps and, if it is split by a text, the first step's.
+    /// The answer is the attempt, with the fields of [`attempt_fields`].
     Attempt { rules: Rules, is_split: bool },
 }
 
@@ -79,10 +79,18 @@ impl WindowFunnel {
     }
 }
 
-/// Times of the steps, and the text of the first one's event.
+/// The times of the best attempt's steps, and the text of its first event. Then the same for the
+/// first arrival at each step, and the time until which some attempt can go on.
 pub(super) fn attempt_fields() -> Fields {
-    let times = Field::new_list("times", Field::new_list_field(DataType::Int64, true), false);
-    Fields::from(vec![times, Field::new("split", DataType::Utf8, true)])
+    let times = |name| Field::new_list(name, Field::new_list_field(DataType::Int64, true), false);
+    let text = |name| Field::new(name, DataType::Utf8, true);
+    Fields::from(vec![
+        times("times"),
+        text("split"),
+        times("arrivals"),
+        text("arrival_split"),
+        Field::new("open_until", DataType::Int64, false),
+    ])
 }
 
 fn rules(constants: &str, steps: usize) -> Result<Rules> {

@@ -63,6 +63,16 @@ impl Range {
         })
     }
 
+    /// The range with a later end. One beyond all dates is none.
+    #[must_use]
+    pub fn extended(self, by_us: i64) -> Self {
+        let to_us = self.to_us.map(|to_us| to_us.saturating_add(by_us));
+        Self {
+            to_us: to_us.filter(|to_us| DateTime::from_timestamp_micros(*to_us).is_some()),
+            ..self
+        }
+    }
+
     pub fn condition(&self) -> Option<Expr> {
         let at = || col(Column::Timestamp.name());
         let from = self.from_us.map(|from| at().gt_eq(literal(from)));

@@ -120,6 +120,7 @@ impl Source {
             from: range.from_us.map(range::text).unwrap_or_default(),
             to: range.to_us.map(range::text).unwrap_or_default(),
             shards: self.shards.clone(),
+            missing_events: Vec::new(),
         }
     }
 }

@@ -13,4 +13,5 @@ mod options;
 mod spilling;
 mod sql;
 mod track;
+mod undecided;
 mod world;

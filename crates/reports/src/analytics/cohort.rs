@@ -14,7 +14,7 @@ use watershed_query::analysis::range::{self, Range};
 use watershed_query::analysis::run::Analysis;
 use watershed_query::analysis::source::Source;
 use watershed_query::analysis::{Calendar, CohortRetention, CohortRule, Grain, Needs, filter};
-use watershed_schema::{Column, proto};
+use watershed_schema::{Column, DAY_US, proto};
 
 use super::POINTS_MAX;
 use super::step::{Step, any_name};
@@ -31,6 +31,8 @@ pub(crate) struct CohortSpec {
     needs: Needs,
     filters: Vec<String>,
     pub(crate) range: Range,
+    /// The times of the activity.
+    watched: Range,
 }
 
 #[derive(Debug, Default)]
@@ -84,6 +86,8 @@ impl CohortSpec {
         let by = Field::optional("by", &request.by)?;
         let filters = filter::check("filters", &request.filters)?;
         let range = range_of!(request, now_us)?;
+        // Some months and some local days are longer than rolling ones.
+        let periods_us = (grain.rolling_us() + DAY_US) * i64::from(request.periods);
         let conditions = [&filters, &anchor.filters, &activity.filters];
         Ok(Self {
             needs: field::needs(
@@ -105,18 +109,19 @@ impl CohortSpec {
             is_first_ever: request.first != "in_range",
             filters,
             range,
+            watched: range.extended(if request.follow { periods_us } else { 0 }),
         })
     }
 
     /// The events of the range and, to recognise actors that are not new, earlier anchors.
     fn times(&self, anchor: Expr) -> Option<Expr> {
         let Some(from_us) = self.range.from_us.filter(|_| self.is_first_ever) else {
-            return self.range.condition();
+            return self.watched.condition();
         };
         let has_begun = col(Column::Timestamp.name()).gt_eq(range::literal(from_us));
         let until = Range {
             from_us: None,
-            ..self.range
+            ..self.watched
         }
         .condition();
         Some(until.into_iter().fold(has_begun.or(anchor), Expr::and))
@@ -143,7 +148,7 @@ impl CohortSpec {
 
     /// Behind the last moment whose events are all there.
     fn seen_below_us(&self, now_us: i64) -> i64 {
-        self.range
+        self.watched
             .to_us
             .map_or(now_us, |to_us| now_us.min(to_us.saturating_add(1)))
     }
@@ -171,7 +176,10 @@ impl Analysis for CohortSpec {
 
     fn plan(&self, source: &Source) -> Result<DataFrame, QueryError> {
         let of = |error| QueryError::of(error, 0);
-        let anchor = self.anchor.condition(source)?;
+        let mut anchor = self.anchor.condition(source)?;
+        if let Some(to_us) = self.range.to_us.filter(|_| self.watched != self.range) {
+            anchor = anchor.and(col(Column::Timestamp.name()).lt_eq(range::literal(to_us)));
+        }
         let of_first_anchor = |by: &Field| {
             let order = [Column::Timestamp, Column::Shard, Column::Sequence]
                 .map(|column| col(column.name()).sort(true, true));

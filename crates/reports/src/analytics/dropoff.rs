@@ -3,11 +3,13 @@
 //! It takes several scans of the same pinned events: the funnel, what was known of each actor at the
 //! previous step ([`known`]), and the telemetry that each met afterwards ([`met`]).
 
+mod evidence;
 mod features;
 mod known;
 mod met;
-mod sample;
+mod releases;
 mod scans;
+mod signals;
 mod subjects;
 
 use watershed_query::analysis::run::Analysis as _;
@@ -18,13 +20,14 @@ use watershed_schema::{TenantId, proto};
 
 use super::funnel::Funnel;
 use super::{LISTED_MAX, count_or};
-use features::Features;
-use sample::Sample;
+use features::Counted;
 use scans::Scans;
-use subjects::{Subject, Subjects};
+use subjects::Subjects;
 
 /// With fewer actors on a side, a response says that it is no evidence.
-const ACTORS_MIN: usize = 10;
+const ACTORS_MIN: f64 = 10.0;
+/// A range that ended this recently is meant to end now.
+const JUST_NOW_US: i64 = 60_000_000;
 
 #[derive(Debug)]
 pub(super) struct Dropoff {
@@ -32,7 +35,6 @@ pub(super) struct Dropoff {
     funnel: Funnel,
     needs: Needs,
     limit: usize,
-    may_sample: bool,
 }
 
 impl Dropoff {
@@ -62,7 +64,6 @@ impl Dropoff {
             funnel,
             needs,
             limit: count_or("limit", request.limit, 20, LISTED_MAX)?,
-            may_sample: request.sample,
         })
     }
 
@@ -89,35 +90,62 @@ impl Dropoff {
     ) -> Result<proto::DropoffResponse, QueryError> {
         let source = Source::pin(engine, tenant, &self.needs).await?;
         let mut scans = Scans::new(&source);
-        let (mut all, [events, hot]) = Box::pin(Subject::all(&self.funnel, &mut scans)).await?;
-        let sample = match self.may_sample {
-            true => Box::pin(Sample::draw(engine, tenant, &mut all)).await?,
-            false => Sample::whole(&all),
-        };
-        let [left, continued] = sample.sizes;
-        let (mut features, subjects) = (
-            Features::new(all.len()),
-            Subjects::new(all, sample.followed_us),
-        );
-        scans.hold(subjects.bytes() + features.bytes())?;
-        if left > 0 {
-            Box::pin(known::add(
-                &self.funnel,
-                &subjects,
-                &mut scans,
-                &mut features,
-            ))
-            .await?;
-            Box::pin(met::add(&self.funnel, &subjects, &mut scans, &mut features)).await?;
+        let (subjects, [events, hot]) = Box::pin(Subjects::of(&self.funnel, &mut scans)).await?;
+        scans.hold(subjects.bytes())?;
+        let (mut counted, mut traced) = (Vec::new(), 0);
+        if subjects.count() > 0 {
+            counted = Box::pin(known::count(&self.funnel, &subjects, &mut scans)).await?;
+            scans.hold(subjects.bytes() + counted.iter().map(Counted::bytes).sum::<usize>())?;
+            let met = Box::pin(met::count(&self.funnel, &subjects, &mut scans)).await?;
+            counted.extend(met.features);
+            traced = met.traced;
         }
-        Ok(proto::DropoffResponse {
-            share: sample.share,
-            followed_ms: sample.followed_us.map(|us| us as f64 / 1_000.0),
-            left: left as u64,
-            continued: continued as u64,
-            features: features.ranked(&sample, self.limit),
-            too_few: left.min(continued) < ACTORS_MIN,
+        let mut features =
+            watershed_memory::request::compute(|| evidence::ranked(counted, subjects.sizes));
+        let is_truncated = features.len() > self.limit;
+        features.truncate(self.limit);
+        let mut response = proto::DropoffResponse {
+            left: subjects.left,
+            undecided: subjects.undecided,
+            continued: subjects.count() as u64 - subjects.left,
+            traced,
+            features,
+            is_truncated,
+            too_few: subjects.sizes.iter().any(|size| size.round() < ACTORS_MIN),
+            share: 1.0,
+            followed_ms: Some(subjects.followed_us as f64 / 1_000.0),
+            unknowns: Vec::new(),
             coverage: Some(source.coverage(&self.funnel.range, now_us, events, hot)),
-        })
+        };
+        response.unknowns = self.unknowns(&response, now_us);
+        Ok(response)
+    }
+
+    /// What a response could not see, each with its remedy.
+    fn unknowns(&self, response: &proto::DropoffResponse, now_us: i64) -> Vec<String> {
+        let (all, traced) = (response.left + response.continued, response.traced);
+        if all == 0 {
+            return vec![
+                "No actor reached the previous step. Check its filters, or choose a longer range."
+                    .to_owned(),
+            ];
+        }
+        let remedy = "Give one span of each trace the attribute user.id or session.id.";
+        let requests = match traced {
+            0 => Some(format!(
+                "No request names one of these actors, so what they met in the backend is unknown. {remedy}"
+            )),
+            _ => (2 * traced < all).then(|| {
+                format!("Requests name only {traced} of the {all} actors, so what the others met in the backend is unknown. {remedy}")
+            }),
+        };
+        let few = response.too_few.then(|| {
+            format!("On one side, fewer than {ACTORS_MIN} actors were watched long enough, so differences are leads and not evidence. Choose a longer range, or wait.")
+        });
+        let is_cut = (self.funnel.cut_at_us()).is_some_and(|at_us| at_us < now_us - JUST_NOW_US);
+        let cut = (is_cut && response.undecided > 0).then(|| {
+            "The range ends before the window of some actors does. The option follow counts their later steps.".to_owned()
+        });
+        [requests, few, cut].into_iter().flatten().collect()
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use arrow::array::{AsArray as _, RecordBatch};
+use arrow::array::{ArrayRef, AsArray as _, RecordBatch};
 use arrow::datatypes::Int64Type;
 use datafusion::logical_expr::{AggregateUDF, Expr};
 use datafusion::prelude::{DataFrame, col};
@@ -18,8 +18,10 @@ use watershed_query::analysis::{
 use watershed_schema::{Column, proto};
 
 use super::POINTS_MAX;
-use super::statistics::{difference, share, wilson};
+use super::differences::Arrivals;
+use super::statistics::{share, wilson};
 use super::step::{Step, any_name};
+use super::watch::Watch;
 
 #[derive(Debug)]
 pub(crate) struct Funnel {
@@ -27,16 +29,20 @@ pub(crate) struct Funnel {
     pub(super) rules: Rules,
     pub(super) actor: Expr,
     by: Option<Field>,
-    baseline: String,
+    pub(super) baseline: String,
     needs: Needs,
     filters: Vec<String>,
     pub(crate) range: Range,
+    /// Whether later steps may come after the range.
+    follows: bool,
+    now_us: i64,
 }
 
 /// Groups so far; whoever has no value is last.
 #[derive(Debug, Default)]
 pub(crate) struct Groups {
     groups: BTreeMap<(bool, String), Group>,
+    arrivals: Arrivals,
     bytes: usize,
 }
 
@@ -44,6 +50,8 @@ pub(crate) struct Groups {
 struct Group {
     /// The actors that reached each step and no further one.
     ended: Vec<u64>,
+    /// Those that reached the step before each step, and still have time for it.
+    undecided: Vec<u64>,
     /// Microseconds from the step before to each step.
     took_us: Vec<Vec<i64>>,
 }
@@ -102,7 +110,48 @@ impl Funnel {
             baseline: request.baseline.clone(),
             filters,
             range: range_of!(request, now_us)?,
+            follows: request.follow,
+            now_us,
         })
+    }
+
+    /// The longest time that an attempt may take for this many further steps.
+    pub(super) fn window_us(&self, steps: usize) -> i64 {
+        match self.rules.window {
+            Window::First => self.rules.within_us,
+            Window::Step => self.rules.within_us.saturating_mul(steps as i64),
+        }
+    }
+
+    /// The end of the range, if it is over and hides the steps after it.
+    pub(super) fn cut_at_us(&self) -> Option<i64> {
+        (self.range.to_us).filter(|to_us| !self.follows && *to_us < self.now_us)
+    }
+
+    pub(super) fn is_undecided(&self, attempt: &Attempt<'_>) -> bool {
+        attempt.times.len() < self.steps.len()
+            && attempt.open_until_us > self.cut_at_us().unwrap_or(self.now_us)
+    }
+
+    /// The time in which an actor was seen to go from the step `from` to the step `to`, or not.
+    pub(super) fn watch(&self, arrivals: &[i64], from: usize, to: usize) -> Watch {
+        let mut end_us = self.range.to_us.unwrap_or(i64::MAX);
+        // No attempt begins after the range, so only the first is complete beyond it.
+        if self.follows {
+            let start = if self.rules.window == Window::First {
+                0
+            } else {
+                from
+            };
+            end_us = end_us.max(arrivals[start].saturating_add(self.window_us(to - from)));
+        }
+        let took_us = arrivals.get(to).filter(|at_us| **at_us <= end_us);
+        let took_us = took_us.map(|at_us| at_us - arrivals[from]);
+        Watch {
+            // A sender's clock may be ahead.
+            watched_us: (end_us.min(self.now_us) - arrivals[from]).max(took_us.unwrap_or(0)),
+            took_us,
+        }
     }
 
     fn conditions(&self, source: &Source) -> Result<Expr, QueryError> {
@@ -113,14 +162,18 @@ impl Funnel {
             named = named.or(!is_identity_call());
         }
         let filters = filter::all_of("filters", &self.filters, source)?;
+        let mut range = self.range;
+        if self.follows {
+            range = range.extended(self.window_us(self.steps.len() - 1));
+        }
         Ok(std::iter::once(named)
-            .chain(self.range.condition())
+            .chain(range.condition())
             .chain(filters)
             .fold(known, |all, one| one.and(all)))
     }
 
     pub(crate) fn answer(&self, groups: Groups) -> Result<Vec<proto::FunnelGroup>, QueryError> {
-        let mut groups = groups.groups;
+        let (arrivals, mut groups) = (groups.arrivals, groups.groups);
         if self.by.is_none() {
             groups
                 .entry((true, String::new()))
@@ -131,35 +184,15 @@ impl Funnel {
             .map(|((is_none, text), group)| self.reported((!is_none).then_some(text), group))
             .collect();
         if self.by.is_some() && !groups.is_empty() {
-            self.compare(&mut groups)?;
+            arrivals.compare(self, &mut groups)?;
         }
         Ok(groups)
-    }
-
-    /// Adds each group's differences from the baseline.
-    fn compare(&self, groups: &mut [proto::FunnelGroup]) -> Result<(), QueryError> {
-        let is_named = |group: &&mut proto::FunnelGroup| {
-            self.baseline.is_empty() || group.group() == self.baseline
-        };
-        let baseline = groups.iter_mut().find(is_named).ok_or_else(|| {
-            QueryError::invalid(
-                "baseline",
-                format!("no actor is in the group {:?}", self.baseline),
-            )
-        })?;
-        baseline.is_baseline = true;
-        let conversions = Vec::from_iter(baseline.steps.iter().map(|step| step.conversion));
-        for group in groups.iter_mut().filter(|group| !group.is_baseline) {
-            for (step, baseline) in group.steps.iter_mut().zip(&conversions) {
-                step.difference = difference(step.conversion, *baseline);
-            }
-        }
-        Ok(())
     }
 
     fn empty_group(&self) -> Group {
         Group {
             ended: vec![0; self.steps.len()],
+            undecided: vec![0; self.steps.len()],
             took_us: vec![Vec::new(); self.steps.len()],
         }
     }
@@ -185,7 +218,8 @@ impl Funnel {
                 median_ms: percentile(&took, 0.5),
                 p90_ms: percentile(&took, 0.9),
                 conversion: wilson(actors[step], first).filter(|_| step > 0),
-                difference: None,
+                undecided: counts.undecided[step],
+                ..proto::FunnelStep::default()
             }
         };
         proto::FunnelGroup {
@@ -196,8 +230,17 @@ impl Funnel {
     }
 }
 
-/// The times of an attempt's steps, and its group.
-type Attempt<'a> = (&'a [i64], Option<&'a str>);
+/// The progress of an actor.
+pub(super) struct Attempt<'a> {
+    /// The times of the best attempt's steps, and its group.
+    times: &'a [i64],
+    group: Option<&'a str>,
+    /// The times at which any attempt first reached these steps, and the group of the first attempt.
+    pub(super) arrivals: &'a [i64],
+    pub(super) arrival_group: Option<&'a str>,
+    /// The last time at which some attempt can go on.
+    open_until_us: i64,
+}
 
 /// The attempt in each row of a funnel's plan.
 pub(super) fn attempts(
@@ -205,13 +248,25 @@ pub(super) fn attempts(
 ) -> Result<impl Iterator<Item = Attempt<'_>>, QueryError> {
     let attempts = rows.column_by_name(ATTEMPT);
     let attempts = attempts.ok_or_else(|| QueryError::internal("the attempts are missing"))?;
-    let attempts = attempts.as_struct();
-    let times = attempts.column(0).as_list::<i32>();
+    let fields = attempts.as_struct().columns();
+    let [best, first] = [0, 2].map(|at| lists(&fields[at]).zip(fields[at + 1].as_string::<i32>()));
+    let open_until = fields[4].as_primitive::<Int64Type>().values();
+    Ok(best.zip(first).zip(open_until).map(
+        |(((times, group), (arrivals, arrival_group)), open_until_us)| Attempt {
+            times,
+            group,
+            arrivals,
+            arrival_group,
+            open_until_us: *open_until_us,
+        },
+    ))
+}
+
+fn lists(times: &ArrayRef) -> impl Iterator<Item = &[i64]> {
+    let times = times.as_list::<i32>();
     let all = times.values().as_primitive::<Int64Type>().values();
     let place = |end: i32| usize::try_from(end).expect("invariant: offsets are not negative");
-    let times =
-        (times.value_offsets().windows(2)).map(move |ends| &all[place(ends[0])..place(ends[1])]);
-    Ok(times.zip(attempts.column(1).as_string::<i32>()))
+    (times.value_offsets().windows(2)).map(move |ends| &all[place(ends[0])..place(ends[1])])
 }
 
 impl Analysis for Funnel {
@@ -223,11 +278,14 @@ impl Analysis for Funnel {
 
     fn plan(&self, source: &Source) -> Result<DataFrame, QueryError> {
         let of = |error| QueryError::of(error, 0);
-        let steps = self
+        let mut steps = self
             .steps
             .iter()
             .map(|step| step.condition(source))
             .collect::<Result<Vec<_>, _>>()?;
+        if let Some(in_range) = self.range.condition().filter(|_| self.follows) {
+            steps[0] = steps[0].clone().and(in_range);
+        }
         let place =
             [Column::Timestamp, Column::Shard, Column::Sequence].map(|column| col(column.name()));
         let arguments = place
@@ -253,7 +311,8 @@ impl Analysis for Funnel {
     }
 
     fn take(&self, groups: &mut Groups, rows: &RecordBatch) -> Result<(), QueryError> {
-        for (times, split) in attempts(rows)? {
+        for attempt in attempts(rows)? {
+            let (times, split) = (attempt.times, attempt.group);
             let Some(last) = times.len().checked_sub(1) else {
                 continue;
             };
@@ -264,6 +323,12 @@ impl Analysis for Funnel {
                 self.empty_group()
             });
             group.ended[last] += 1;
+            if self.is_undecided(&attempt) {
+                group.undecided[last + 1] += 1;
+            }
+            if self.by.is_some() {
+                groups.arrivals.add(&attempt);
+            }
             times
                 .windows(2)
                 .enumerate()
@@ -280,6 +345,6 @@ impl Analysis for Funnel {
 
     /// Vectors grow to twice of what is in them, and are copied once to be put in order.
     fn bytes(&self, groups: &Groups) -> usize {
-        groups.bytes * 3
+        (groups.bytes + groups.arrivals.bytes) * 3
     }
 }

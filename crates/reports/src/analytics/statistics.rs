@@ -1,33 +1,49 @@
-//! Confidence intervals and significance for shares of actors.
+//! Confidence intervals and significance for shares.
 
 use watershed_schema::proto::Estimate;
 
+/// The chance that a report calls anything significant although nothing differs.
+pub(crate) const SIGNIFICANCE: f64 = 0.05;
 /// The normal quantile for 95 % confidence.
 const Z: f64 = 1.959_963_984_540_054;
 
 /// `part / all`; 0 of nothing.
 pub(super) fn share(part: u64, all: u64) -> f64 {
-    if all == 0 {
-        0.0
-    } else {
-        part as f64 / all as f64
-    }
+    Proportion::of(part as f64, all as f64).value
 }
 
 /// A share with its Wilson score interval.
 pub(super) fn wilson(part: u64, all: u64) -> Option<Estimate> {
-    let (value, n) = (share(part, all), all as f64);
-    let centre = (n * value + Z * Z / 2.0) / (n + Z * Z);
-    let half = Z * (n * value * (1.0 - value) + Z * Z / 4.0).sqrt() / (n + Z * Z);
-    (all > 0).then(|| Estimate {
-        value,
-        low: (centre - half).clamp(0.0, value),
-        high: (centre + half).clamp(value, 1.0),
-    })
+    Proportion::of(part as f64, all as f64).wilson()
+}
+
+/// A share, and the number of independent members that it is worth.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Proportion {
+    pub(crate) value: f64,
+    pub(crate) size: f64,
+}
+
+impl Proportion {
+    pub(crate) fn of(part: f64, size: f64) -> Self {
+        let value = if size > 0.0 { part / size } else { 0.0 };
+        Self { value, size }
+    }
+
+    pub(crate) fn wilson(self) -> Option<Estimate> {
+        let Self { value, size: n } = self;
+        let centre = (n * value + Z * Z / 2.0) / (n + Z * Z);
+        let half = Z * (n * value * (1.0 - value) + Z * Z / 4.0).sqrt() / (n + Z * Z);
+        (n > 0.0).then(|| Estimate {
+            value,
+            low: (centre - half).clamp(0.0, value),
+            high: (centre + half).clamp(value, 1.0),
+        })
+    }
 }
 
 /// The difference of two shares with Newcombe's interval, which combines their Wilson intervals.
-pub(super) fn difference(one: Option<Estimate>, other: Option<Estimate>) -> Option<Estimate> {
+pub(crate) fn difference(one: Option<Estimate>, other: Option<Estimate>) -> Option<Estimate> {
     let (one, other) = one.zip(other)?;
     let value = one.value - other.value;
     Some(Estimate {
@@ -37,37 +53,36 @@ pub(super) fn difference(one: Option<Estimate>, other: Option<Estimate>) -> Opti
     })
 }
 
-/// Fisher's exact test for two groups.
-pub(super) struct Fisher {
-    ln_factorials: Vec<f64>,
+/// Fisher's exact test: the logarithm of the chance that `one` is so far above `other` if they do
+/// not differ. It is 0 if `one` is not above.
+pub(crate) fn ln_p_of_excess(one: Proportion, other: Proportion) -> f64 {
+    let [first, second] = [one, other].map(|side| side.size.round());
+    let [count, others] = [one, other].map(|side| (side.value * side.size).round());
+    if count * second <= others * first {
+        return 0.0;
+    }
+    let both = count + others;
+    let ln_ways = |count| ln_choose(first, count) + ln_choose(second, both - count);
+    let (seen, last) = (ln_ways(count), both.min(first));
+    let counts = std::iter::successors(Some(count), |count| (*count < last).then_some(count + 1.0));
+    // The terms decrease.
+    let terms = counts.map(|count| (ln_ways(count) - seen).exp());
+    let tail: f64 = terms.take_while(|term| *term > f64::EPSILON).sum();
+    (seen + tail.ln() - ln_choose(first + second, both)).min(0.0)
 }
 
-impl Fisher {
-    /// For groups with at most this many members together.
-    pub(super) fn new(members: usize) -> Self {
-        let ln_factorials = (0..=members).scan(0.0, |sum, n| {
-            *sum += (n.max(1) as f64).ln();
-            Some(*sum)
-        });
-        Self {
-            ln_factorials: ln_factorials.collect(),
-        }
-    }
+fn ln_choose(n: f64, k: f64) -> f64 {
+    ln_factorial(n) - ln_factorial(k) - ln_factorial(n - k)
+}
 
-    fn ln_choose(&self, n: usize, k: usize) -> f64 {
-        self.ln_factorials[n] - self.ln_factorials[k] - self.ln_factorials[n - k]
+fn ln_factorial(n: f64) -> f64 {
+    if n < 32.0 {
+        let factors = (2..32).map(f64::from).take_while(|factor| *factor <= n);
+        return factors.product::<f64>().ln();
     }
-
-    /// The logarithm of the chance that the first group has at least its count, if the groups do
-    /// not differ. Its share must not be below the other's, so that the terms decrease.
-    pub(super) fn ln_p(&self, sizes: [usize; 2], counts: [usize; 2]) -> f64 {
-        let ([first, second], both) = (sizes, counts[0] + counts[1]);
-        let ln_ways = |count| self.ln_choose(first, count) + self.ln_choose(second, both - count);
-        let seen = ln_ways(counts[0]);
-        let terms = (counts[0]..=both.min(first)).map(|count| (ln_ways(count) - seen).exp());
-        let tail: f64 = terms.take_while(|term| *term > f64::EPSILON).sum();
-        (seen + tail.ln() - self.ln_choose(first + second, both)).min(0.0)
-    }
+    // Stirling's series.
+    let rest = 1.0 / (12.0 * n) - 1.0 / (360.0 * n.powi(3)) + 1.0 / (1_260.0 * n.powi(5));
+    n * n.ln() - n + (std::f64::consts::TAU * n).ln() / 2.0 + rest
 }
 
 #[cfg(test)]
@@ -97,9 +112,12 @@ mod tests {
 
     #[test]
     fn fisher_counts_the_tables_that_are_at_least_as_extreme() {
-        let p = |sizes, counts| Fisher::new(8).ln_p(sizes, counts).exp();
-        assert!((p([4, 4], [3, 1]) - 17.0 / 70.0).abs() < 1e-12);
-        assert!((p([1, 7], [1, 0]) - 1.0 / 8.0).abs() < 1e-12);
-        assert!((p([3, 0], [2, 0]) - 1.0).abs() < 1e-12);
+        let p = |[first, second]: [f64; 2], [count, others]: [f64; 2]| {
+            ln_p_of_excess(Proportion::of(count, first), Proportion::of(others, second)).exp()
+        };
+        assert!((p([4.0, 4.0], [3.0, 1.0]) - 17.0 / 70.0).abs() < 1e-12);
+        assert!((p([1.0, 7.0], [1.0, 0.0]) - 1.0 / 8.0).abs() < 1e-12);
+        assert!((p([3.0, 0.0], [2.0, 0.0]) - 1.0).abs() < 1e-12);
+        assert!((p([100.0, 900.0], [2.0, 0.0]) - 0.1 * 99.0 / 999.0).abs() < 1e-12);
     }
 }

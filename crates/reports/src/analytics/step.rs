@@ -12,7 +12,7 @@ use watershed_schema::{Column, proto};
 use super::NAME_BYTES_MAX;
 
 /// The name that selects any event.
-const ANY: &str = "*";
+pub(super) const ANY: &str = "*";
 
 #[derive(Clone, Debug)]
 pub(crate) struct Step {
@@ -54,6 +54,14 @@ pub(crate) fn check_name(what: &str, name: &str) -> Result<(), QueryError> {
         what,
         format!("is {} bytes long, limit {NAME_BYTES_MAX}", name.len()),
     ))
+}
+
+/// Events that have a name, or any product event.
+pub(crate) fn named(name: &str) -> Expr {
+    match name {
+        ANY => is_product_event(),
+        _ => col(Column::EventName.name()).eq(lit(name)),
+    }
 }
 
 /// Events that have the name of a step, regardless of its filters.

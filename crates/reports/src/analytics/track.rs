@@ -65,8 +65,7 @@ impl Track {
     }
 
     fn conditions(&self, source: &Source) -> Result<Option<Expr>, QueryError> {
-        let named =
-            (!self.event.is_empty()).then(|| col(Column::EventName.name()).eq(lit(&self.event)));
+        let named = (!self.event.is_empty()).then(|| step::named(&self.event));
         let filters = filter::all_of("filters", &self.filters, source)?;
         Ok(named
             .into_iter()

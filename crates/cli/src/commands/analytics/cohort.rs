@@ -39,6 +39,9 @@ pub(crate) struct Flags {
     /// Cohorts for each value that the first anchor has.
     #[arg(long, value_name = "FIELD")]
     by: Option<String>,
+    /// Select only the anchor by the range, and count activity after --to.
+    #[arg(long)]
+    follow: bool,
     /// SQL condition for the anchor alone.
     #[arg(long, value_name = "SQL")]
     anchor_where: Vec<String>,
@@ -56,6 +59,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         rolling: flags.rolling,
         actor: flags.actor.name(),
         first: flags.first,
+        follow: flags.follow,
         by: flags.by.unwrap_or_default(),
         ..CohortRequest::default()
     };
@@ -69,6 +73,10 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     flags
         .common
         .print(&answer, answer.coverage.as_ref(), drawn)?;
+    let mut entries = answer.cohorts.iter().flat_map(|cohort| &cohort.entries);
+    if entries.any(|entry| entry.incomplete) {
+        flags.common.suggest_following(flags.follow);
+    }
     let has_activity = answer
         .cohorts
         .iter()
@@ -115,7 +123,7 @@ fn drawn(answer: &CohortResponse) -> String {
         .flat_map(|cohort| &cohort.entries)
         .any(|entry| entry.incomplete)
     {
-        text.push_str("* not over yet\n");
+        text.push_str("* not over yet, or cut off by the range\n");
     }
     text
 }

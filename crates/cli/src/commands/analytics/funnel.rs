@@ -39,6 +39,9 @@ pub(crate) struct Flags {
     /// Group that the others are compared with [default: the first].
     #[arg(long, value_name = "VALUE", requires = "by")]
     baseline: Option<String>,
+    /// Select only the first step by the range, and count the others after --to.
+    #[arg(long)]
+    follow: bool,
     /// SQL condition for one step, given by its name or its number from 1.
     #[arg(long, num_args = 2, value_names = ["STEP", "SQL"])]
     step_where: Vec<String>,
@@ -82,6 +85,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         actor: flags.actor.name(),
         baseline: flags.baseline.unwrap_or_default(),
         by: flags.by.unwrap_or_default(),
+        follow: flags.follow,
         ..FunnelRequest::default()
     };
     narrow!(request, flags.common);
@@ -100,6 +104,10 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         .print(&answer, answer.coverage.as_ref(), |answer| {
             drawn(answer, is_split)
         })?;
+    let mut steps = answer.groups.iter().flat_map(|group| &group.steps);
+    if steps.any(|step| step.undecided > 0) {
+        flags.common.suggest_following(flags.follow);
+    }
     let is_reached = |step: usize| {
         answer
             .groups
@@ -156,6 +164,10 @@ fn drawn(answer: &FunnelResponse, is_split: bool) -> String {
                 )
                 .expect("invariant: a String takes every write");
             }
+            if step.undecided > 0 {
+                write!(text, "; {} still have time", step.undecided)
+                    .expect("invariant: a String takes every write");
+            }
             if is_split {
                 text += &intervals(step);
             }
@@ -176,7 +188,9 @@ fn intervals(step: &FunnelStep) -> String {
     let difference = step.difference.map(|difference| {
         let [value, low, high] =
             [difference.value, difference.low, difference.high].map(|share| share * 100.0);
-        format!("; {value:+.1} points from the baseline ({low:+.1} to {high:+.1})")
+        let after = chart::duration(step.compared_ms());
+        let verdict = if step.significant { "significant" } else { "may be chance" };
+        format!("; {value:+.1} points from the baseline after {after} ({low:+.1} to {high:+.1}), {verdict}")
     });
     conversion.into_iter().chain(difference).collect()
 }

@@ -56,6 +56,13 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     let paths = client.paths("").with_request(request);
     let answer = paths.on_progress(progress::update).await?;
     (flags.common).print(&answer, answer.coverage.as_ref(), drawn)?;
+    let listed: u64 = answer.paths.iter().map(|path| path.sessions).sum();
+    if listed < answer.sessions {
+        let others = answer.sessions - listed;
+        (flags.common).note(&format!(
+            "{others} more sessions took rarer paths; raise --limit"
+        ));
+    }
     let empty = answer.paths.is_empty().then_some(flags.event.as_str());
     flags.common.explain_empty(&client, empty.as_slice()).await;
     Ok(())

@@ -41,7 +41,11 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
                 (a.clone(), Some(answer.a as f64)),
                 (b.clone(), Some(answer.b as f64)),
             ];
-            format!("{}{a} / {b} = {}\n", chart::bars(&counts), answer.value)
+            let value = match answer.b {
+                0 => "unknown".to_owned(),
+                _ => answer.value.to_string(),
+            };
+            format!("{}{a} / {b} = {value}\n", chart::bars(&counts))
         })?;
     let counts = [(flags.a.as_str(), answer.a), (flags.b.as_str(), answer.b)];
     let empty: Vec<_> = counts

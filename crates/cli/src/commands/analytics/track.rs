@@ -20,7 +20,7 @@ pub(crate) const EXAMPLES: &str = "Examples:
 pub(crate) struct Flags {
     #[command(flatten)]
     common: Common,
-    /// Name of the events; none: all events.
+    /// Name of the events; *: any product event; none: all events.
     event: Option<String>,
     /// count, unique (actors), sum, avg, min, max, count_distinct or percentile.
     #[arg(long, default_value = "count")]

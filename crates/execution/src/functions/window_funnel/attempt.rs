@@ -72,6 +72,8 @@ pub(crate) struct Search {
     /// The attempt that is kept for each step it has reached.
     kept: [Attempt; STEPS_MAX],
     best: Attempt,
+    /// The time at which any attempt first reached each step.
+    arrivals: [i64; STEPS_MAX],
     reached: usize,
 }
 
@@ -82,12 +84,13 @@ impl Search {
             rules,
             kept: [NONE; STEPS_MAX],
             best: NONE,
+            arrivals: [0; STEPS_MAX],
             reached: 0,
         }
     }
 
-    /// Times of the steps that the best attempt took, and the index of its first event. `moments` are in order.
-    pub(crate) fn run(&mut self, moments: &[Moment]) -> (&[i64], usize) {
+    /// Finds the best attempt among `moments`, which are in order.
+    pub(crate) fn run(&mut self, moments: &[Moment]) {
         self.kept[..self.rules.steps]
             .iter_mut()
             .for_each(|kept| kept.start = NONE.start);
@@ -96,7 +99,22 @@ impl Search {
             Mode::Ordered | Mode::StrictOrder => self.one_by_one(moments),
             Mode::StrictIncrease => self.by_time(moments),
         }
+    }
+
+    /// Times of the steps that the best attempt took, and the index of its first event.
+    pub(crate) fn best(&self) -> (&[i64], usize) {
         (&self.best.times[..self.reached], self.best.start)
+    }
+
+    pub(crate) fn arrivals(&self) -> &[i64] {
+        &self.arrivals[..self.reached]
+    }
+
+    /// The last time at which an unfinished attempt can take its next step.
+    pub(crate) fn open_until_us(&self) -> i64 {
+        let open = (1..self.rules.steps).filter(|step| self.kept[step - 1].start != NONE.start);
+        let ends = open.map(|step| self.window_start(step).saturating_add(self.rules.within_us));
+        ends.max().unwrap_or(i64::MIN)
     }
 
     fn one_by_one(&mut self, moments: &[Moment]) {
@@ -165,6 +183,7 @@ impl Search {
         }
         if is_record {
             self.reached = step + 1;
+            self.arrivals[step] = at_us;
             self.best.times[..=step].copy_from_slice(&self.kept[step].times[..=step]);
             self.best.start = if step == 0 { first } else { start };
         }
@@ -172,13 +191,16 @@ impl Search {
     }
 
     fn in_time(&self, step: usize, at_us: i64) -> bool {
+        at_us.saturating_sub(self.window_start(step)) <= self.rules.within_us
+    }
+
+    fn window_start(&self, step: usize) -> i64 {
         let times = &self.kept[step - 1].times;
-        let since = if self.rules.window == Window::First {
+        if self.rules.window == Window::First {
             times[0]
         } else {
             times[step - 1]
-        };
-        at_us.saturating_sub(since) <= self.rules.within_us
+        }
     }
 }
 

@@ -123,8 +123,8 @@ impl FunnelGroups {
         entries
     }
 
-    /// Each group's events in order, as moments, and the texts that they are split by.
-    fn attempts(&self, grouped: &Grouped<Entry>, mut each: impl FnMut(&[i64], Option<&str>)) {
+    /// Searches each group's events, and shows the result with these events in order.
+    fn attempts(&self, grouped: &Grouped<Entry>, mut each: impl FnMut(&Search, &[Entry])) {
         let (mut search, mut moments) = (Search::new(self.rules), Vec::new());
         grouped.for_each_group(|order| {
             order.sort_unstable_by_key(|entry| (entry.at_us, entry.shard, entry.seq));
@@ -133,12 +133,8 @@ impl FunnelGroups {
                 at_us: entry.at_us,
                 steps: entry.steps,
             }));
-            let (times, start) = search.run(&moments);
-            let split = order
-                .get(start)
-                .filter(|_| !times.is_empty())
-                .and_then(|entry| self.texts.text(entry.split));
-            each(times, split);
+            search.run(&moments);
+            each(&search, order);
         });
     }
 
@@ -252,24 +248,34 @@ impl GroupsAccumulator for FunnelGroups {
         let grouped = self.arena.take(emit);
         if !self.layout.is_attempt {
             let mut reached = Vec::with_capacity(grouped.bounds.len());
-            self.attempts(&grouped, |times, _| reached.push(times.len() as i64));
+            self.attempts(&grouped, |search, _| {
+                reached.push(search.arrivals().len() as i64);
+            });
             return Ok(Arc::new(Int64Array::from(reached)));
         }
-        let (mut lengths, mut all, mut splits) = (Vec::new(), Vec::new(), StringBuilder::new());
-        self.attempts(&grouped, |times, split| {
+        let (mut lengths, mut open_until) = (Vec::new(), Vec::new());
+        let (mut all, mut arrivals) = (Vec::new(), Vec::new());
+        let (mut splits, mut arrival_splits) = (StringBuilder::new(), StringBuilder::new());
+        self.attempts(&grouped, |search, order| {
+            let (times, start) = search.best();
+            let text = |entry: &Entry| self.texts.text(entry.split);
+            let first = order.iter().find(|entry| entry.steps & 1 != 0);
             lengths.push(times.len());
             all.extend_from_slice(times);
-            splits.append_option(split);
+            splits.append_option(first.and(order.get(start)).and_then(text));
+            arrivals.extend_from_slice(search.arrivals());
+            arrival_splits.append_option(first.and_then(text));
+            open_until.push(search.open_until_us());
         });
-        let times = list(
-            &OffsetBuffer::from_lengths(lengths),
-            Arc::new(Int64Array::from(all)),
-        );
-        Ok(Arc::new(StructArray::new(
-            attempt_fields(),
-            vec![times, Arc::new(splits.finish())],
-            None,
-        )))
+        let offsets = OffsetBuffer::from_lengths(lengths);
+        let fields: Vec<ArrayRef> = vec![
+            list(&offsets, Arc::new(Int64Array::from(all))),
+            Arc::new(splits.finish()),
+            list(&offsets, Arc::new(Int64Array::from(arrivals))),
+            Arc::new(arrival_splits.finish()),
+            Arc::new(Int64Array::from(open_until)),
+        ];
+        Ok(Arc::new(StructArray::new(attempt_fields(), fields, None)))
     }
 
     fn state(&mut self, emit: EmitTo) -> Result<Vec<ArrayRef>> {

@@ -2,8 +2,11 @@
 
 use serde_json::{Value, json};
 use watershed_reports::Analytics as _;
+use watershed_schema::proto::DropoffResponse;
 
-use super::world::{DAY0_US, LIMITS, request, tenant, world};
+use super::world::{DAY_US, DAY0_US, HOUR_US, LIMITS, World, request, tenant, world};
+
+const LATER_US: i64 = DAY0_US + 2 * DAY_US;
 
 /// A checkout. The first 12 actors fail in a service that only a trace connects with their session.
 fn checkout(n: i64) -> Vec<Value> {
@@ -48,7 +51,7 @@ async fn dropoff_ranks_the_planted_causes() {
         world.archive(part).await;
         let answer = world
             .engine
-            .dropoff(&tenant("shop"), &asked, DAY0_US)
+            .dropoff(&tenant("shop"), &asked, LATER_US)
             .await
             .unwrap();
         assert_eq!(
@@ -102,8 +105,91 @@ async fn dropoff_follows_a_job_that_links_to_its_producers() {
     let steps = json!([{ "event": "Checkout" }, { "event": "Paid" }]);
     let asked = request(json!({ "funnel": { "steps": steps, "within": "1h" }, "step": 2 }));
     let shop = tenant("shop");
-    let answer = world.engine.dropoff(&shop, &asked, DAY0_US).await.unwrap();
+    let answer = world.engine.dropoff(&shop, &asked, LATER_US).await.unwrap();
     let features = answer.features.iter();
     let features = features.map(|one| (one.label.as_str(), one.left, one.trace_id()));
     assert_eq!(Vec::from_iter(features), [("worker: batch", 2, "batch")]);
+}
+
+async fn why(world: &World, events: impl Iterator<Item = Value>, now_us: i64) -> DropoffResponse {
+    world.push_columns("shop", &Vec::from_iter(events));
+    let steps = json!([{ "event": "Checkout" }, { "event": "Paid" }]);
+    let asked = request(json!({ "funnel": { "steps": steps, "within": "1d" }, "step": 2 }));
+    let answer = world.engine.dropoff(&tenant("shop"), &asked, now_us).await;
+    answer.expect("an answer")
+}
+
+fn significant(answer: &DropoffResponse) -> Vec<String> {
+    let features = answer.features.iter().filter(|one| one.significant);
+    Vec::from_iter(features.map(|one| format!("{} {}/{}", one.label, one.left, one.continued)))
+}
+
+/// A checkout at `at`, which is paid after 20 s or never.
+fn visit(n: i64, at: i64, pays: bool) -> Vec<Value> {
+    let step = |after: i64, name| json!({ "timestamp": at + after, "event_name": name, "actor_id": format!("u{n}") });
+    Vec::from_iter(
+        [step(0, "Checkout")]
+            .into_iter()
+            .chain(pays.then(|| step(20, "Paid"))),
+    )
+}
+
+fn call(n: i64, at: i64, service: &str, error: Option<&str>) -> Value {
+    let mut span = json!({ "timestamp": at, "event_type": "trace", "event_name": "GET", "actor_id": format!("u{n}"),
+                           "service_name": service, "service_version": "1" });
+    if let Some(error) = error {
+        span["error_type"] = json!(error);
+    }
+    span
+}
+
+/// Buyers close the page after one poll. The others stay for ten, and open the help. Every tenth poll fails.
+#[tokio::test(flavor = "multi_thread")]
+async fn those_who_stay_longer_meet_more_of_what_is_harmless() {
+    let events = (0..120).flat_map(|n| {
+        let (at, pays) = (n * 60, n >= 40);
+        let polls = (0..if pays { 1 } else { 10 }).map(move |poll| {
+            let error = ((n + poll) % 10 == 0).then_some("PollError");
+            call(n, at + 10 + poll * 60, "inbox", error)
+        });
+        let help = (!pays).then(|| call(n, at + 300, "help", None));
+        let late = (n < 15).then(|| call(n, at + 180, "bank", Some("Timeout")));
+        visit(n, at, pays)
+            .into_iter()
+            .chain(polls)
+            .chain(help)
+            .chain(late)
+    });
+    let answer = why(&world(LIMITS).await, events, LATER_US).await;
+    assert_eq!(significant(&answer), ["bank: Timeout 15/0"]);
+    assert_eq!((answer.traced, answer.unknowns), (120, Vec::new()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn last_hour_is_examined_although_all_have_time() {
+    let events = (0..60).flat_map(|n| {
+        let error = (n >= 45).then_some("Declined");
+        let mut all = visit(n, n * 60, error.is_none() && n % 5 > 0);
+        all.push(call(n, n * 60 + 1, "payments", error));
+        all
+    });
+    let answer = why(&world(LIMITS).await, events, DAY0_US + HOUR_US).await;
+    assert_eq!((answer.left, answer.undecided), (24, 24));
+    assert_eq!(significant(&answer), ["payments: Declined 15/0"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_without_a_person_are_unknown() {
+    let world = world(LIMITS).await;
+    let nobody = why(&world, std::iter::empty(), LATER_US).await;
+    assert!(nobody.unknowns[0].starts_with("No actor reached"));
+    let events = (0..30).flat_map(|n| {
+        let failure = json!({ "timestamp": n + 1, "event_type": "trace", "event_name": "GET", "trace_id": "t", "error_type": "E" });
+        visit(n, n, n % 2 == 0).into_iter().chain([failure])
+    });
+    let answer = why(&world, events, LATER_US).await;
+    assert_eq!((answer.features.len(), answer.traced), (0, 0));
+    assert!(answer.unknowns.concat().starts_with("No request names"));
+    let some = why(&world, [call(1, 2, "web", None)].into_iter(), LATER_US).await;
+    assert!(some.unknowns.concat().contains("only 1 of the 30"));
 }

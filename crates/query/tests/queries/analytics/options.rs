@@ -102,6 +102,7 @@ async fn track_counts_persons_and_reports_skipped_values() {
     let world = shop().await;
     for (asked, value, skipped) in [
         (json!({ "aggregate": "unique" }), 2.0, 0),
+        (json!({ "event": "*" }), 3.0, 0),
         (
             json!({ "aggregate": "unique", "actor": "unlinked" }),
             3.0,

@@ -8,7 +8,7 @@ use watershed_query::analysis::field::Field;
 use watershed_query::analysis::is_identity_call;
 use watershed_schema::{Column, key_hash};
 
-use super::features::{Features, Kind};
+use super::features::{Counted, Features, Kind};
 use super::scans::{Event, Scans};
 use super::subjects::Subjects;
 use crate::analytics::funnel::Funnel;
@@ -30,12 +30,13 @@ const VALUE_BYTES_MAX: usize = 100;
 /// An estimate of the memory of one trait, without its text.
 const TRAIT_BYTES: usize = 64;
 
-pub(super) async fn add(
+pub(super) async fn count(
     funnel: &Funnel,
     subjects: &Subjects,
     scans: &mut Scans<'_>,
-    features: &mut Features,
-) -> Result<(), QueryError> {
+) -> Result<Vec<Counted>, QueryError> {
+    let mut features = Features::new(subjects.count());
+    scans.hold(subjects.bytes() + features.bytes())?;
     let mut texts = vec![funnel.actor.clone(), col(Column::Properties.name())];
     for name in CONTEXT {
         texts.push(Field::of("context", name)?.text());
@@ -46,33 +47,30 @@ pub(super) async fn add(
         let Some(subject) = subject.filter(|subject| subject.reached_us == event.at_us) else {
             return 0;
         };
-        let mut bytes = 0;
+        let before = features.bytes();
         for (key, value) in members(properties) {
             if let Some(value) = value {
-                bytes += features.add(
-                    subject,
-                    Kind::Property,
-                    &["properties.", &key, " = ", &value],
-                    None,
-                );
+                let label = ["properties.", &key, " = ", &value];
+                features.add(subject.place, Kind::Property, &label);
             }
         }
         for (name, place) in CONTEXT.into_iter().zip(2..) {
             if let Some(value) = event.text(place) {
-                bytes += features.add(subject, Kind::Context, &[name, " = ", value], None);
+                features.add(subject.place, Kind::Context, &[name, " = ", value]);
             }
         }
-        bytes
+        features.bytes() - before
     };
     let is_step = funnel.steps[funnel.steps.len() - 2].condition(scans.source)?;
     scans
-        .events(subjects.times(0).and(is_step), texts, take)
+        .events(subjects.times(0, 0).and(is_step), texts, take)
         .await?;
-    features.close_kinds();
-    scans.hold(subjects.bytes() + features.bytes())?;
-    add_traits(funnel, subjects, scans, features).await?;
-    features.close_kinds();
-    scans.hold(subjects.bytes() + features.bytes())
+    let mut all = std::mem::replace(&mut features, Features::new(subjects.count())).all;
+    let counted: usize = all.iter().map(Counted::bytes).sum();
+    scans.hold(subjects.bytes() + counted + features.bytes())?;
+    add_traits(funnel, subjects, scans, &mut features).await?;
+    all.extend(features.all);
+    Ok(all)
 }
 
 async fn add_traits(
@@ -96,7 +94,7 @@ async fn add_traits(
                 value.map(|value| [&key, " = ", &value].concat().into_boxed_str()),
             );
             let known = latest
-                .entry((subject.number, key_hash(&key)))
+                .entry((subject.place.number, key_hash(&key)))
                 .or_insert_with(|| {
                     bytes += TRAIT_BYTES;
                     (i64::MIN, None)
@@ -113,16 +111,15 @@ async fn add_traits(
     let is_identify = is_identity_call().and(col(Column::EventName.name()).eq(lit("identify")));
     let texts = vec![funnel.actor.clone(), col(Column::Traits.name())];
     scans
-        .events(is_identify.and(subjects.until_end()), texts, take)
+        .events(is_identify.and(subjects.until(0)), texts, take)
         .await?;
     // The features take over the memory of the traits.
     for ((number, _), (_, label)) in latest {
         if let Some(label) = label {
             features.add(
-                subjects.get(number),
+                subjects.get(number).place,
                 Kind::Trait,
                 &["person.", &label],
-                None,
             );
         }
     }

@@ -15,8 +15,10 @@ use watershed_query::analysis::range::Range;
 use watershed_schema::{Column, key_hash};
 use watershed_traces::tree::Link;
 
-use super::features::{Features, Kind};
+use super::features::{Counted, Kind};
+use super::releases::Releases;
 use super::scans::{Event, Scans};
+use super::signals::{Call, Signals};
 use super::subjects::{Subject, Subjects};
 use crate::analytics::funnel::Funnel;
 
@@ -102,9 +104,10 @@ impl Owners<'_> {
     #[inline]
     fn find(&mut self, event: &Event<'_>, follows_traces: bool, found: &mut Vec<Subject>) {
         found.clear();
+        let followed_us = self.subjects.followed_us;
         let mut meet = |all: &[Subject]| {
             for one in all {
-                if (one.reached_us - SKEW_US..=one.until_us).contains(&event.at_us) {
+                if (-SKEW_US..=followed_us).contains(&event.at_us.saturating_sub(one.reached_us)) {
                     found.push(*one);
                 }
             }
@@ -127,6 +130,8 @@ impl Owners<'_> {
                 add(&self.jobs, id, all);
             }));
         }
+        found.sort_unstable_by_key(|one| one.place.number);
+        found.dedup_by_key(|one| one.place.number);
     }
 
     /// Finds the traces whose root links to a trace of an actor.
@@ -155,19 +160,23 @@ fn column(column: Column) -> Expr {
     col(column.name())
 }
 
-pub(super) async fn add(
-    funnel: &Funnel,
-    subjects: &Subjects,
-    scans: &mut Scans<'_>,
-    features: &mut Features,
-) -> Result<(), QueryError> {
-    let ids = vec![
+/// The actor, the session and the trace of an event.
+fn ids(funnel: &Funnel) -> Vec<Expr> {
+    vec![
         funnel.actor.clone(),
         column(Column::SessionId),
         column(Column::TraceId),
-    ];
+    ]
+}
+
+async fn owners<'a>(
+    funnel: &Funnel,
+    subjects: &'a Subjects,
+    scans: &mut Scans<'_>,
+) -> Result<Owners<'a>, QueryError> {
+    let ids = ids(funnel);
     let [has_actor, has_session, has_trace] = [0, 1, 2].map(|id| ids[id].clone().is_not_null());
-    let times = subjects.times(SKEW_US);
+    let times = subjects.times(SKEW_US, subjects.followed_us);
     let mut owners = Owners {
         subjects,
         sessions: Links::default(),
@@ -180,21 +189,18 @@ pub(super) async fn add(
         let [actor, session] = event.texts();
         let link = session.zip(subjects.find(actor));
         link.map_or(0, |(session, subject)| {
-            owners.sessions.add(session, subject.number)
+            owners.sessions.add(session, subject.place.number)
         })
     };
     let start = Range {
         to_us: None,
         ..funnel.range
     };
-    let earlier = (subjects.followed_us).map_or_else(
-        || subjects.until_end(),
-        |before_us| subjects.times(before_us),
-    );
+    let earlier = subjects.until(subjects.followed_us);
     let is_link = start.condition().into_iter().fold(earlier, Expr::and);
     scans
         .events(
-            is_link.and(has_actor.clone()).and(has_session.clone()),
+            is_link.and(has_actor).and(has_session),
             ids[..2].to_vec(),
             take,
         )
@@ -206,58 +212,76 @@ pub(super) async fn add(
         let add = |one: &Subject| {
             owners
                 .traces
-                .add(event.text(2).unwrap_or_default(), one.number)
+                .add(event.text(2).unwrap_or_default(), one.place.number)
         };
         found.iter().map(add).sum()
     };
     // Skipping every other row would cost a scan more than returning it.
     scans
-        .events(has_trace.clone().and(times.clone()), ids.clone(), take)
+        .events(has_trace.and(times.clone()), ids, take)
         .await?;
 
-    owners.find_jobs(times.clone(), scans).await?;
+    owners.find_jobs(times, scans).await?;
+    Ok(owners)
+}
 
+pub(super) struct Met {
+    pub(super) features: Vec<Counted>,
+    /// The actors to whom a span belongs.
+    pub(super) traced: u64,
+}
+
+pub(super) async fn count(
+    funnel: &Funnel,
+    subjects: &Subjects,
+    scans: &mut Scans<'_>,
+) -> Result<Met, QueryError> {
+    let (mut owners, mut found) = (owners(funnel, subjects, scans).await?, Vec::new());
     let source = scans.source;
     let (is_error, is_slow) = (source.condition(HAS_FAILED)?, source.condition(IS_SLOW)?);
     let is_signal = is_error.clone().or(source.condition(IS_LONG)?);
     let as_text = |value| datafusion::logical_expr::cast(value, arrow::datatypes::DataType::Utf8);
     let details = SIGNAL.map(column).into_iter().chain([is_error, is_slow]);
-    let texts = Vec::from_iter(ids.into_iter().chain(details.map(as_text)));
-    let has_id = has_trace.or(has_session).or(has_actor);
-    let take = |event: &Event<'_>| {
-        let mut bytes = 0;
-        owners.find(event, true, &mut found);
-        for subject in &found {
-            let version = event.text(RELEASE_TEXTS - 1).unwrap_or_default();
-            let label = [service(event), "@", version];
-            bytes += features.add(*subject, Kind::Release, &label, event.text(2));
-        }
-        bytes
-    };
-    let has_release = column(Column::ServiceVersion)
-        .is_not_null()
-        .and(has_id.clone());
-    scans
-        .events(
-            has_release.and(times.clone()),
-            texts[..RELEASE_TEXTS].to_vec(),
-            take,
-        )
-        .await?;
+    let texts = Vec::from_iter(ids(funnel).into_iter().chain(details.map(as_text)));
+    let has_id = (ids(funnel).into_iter().map(Expr::is_not_null)).fold(lit(false), Expr::or);
+    let is_owned = has_id.and(subjects.times(SKEW_US, subjects.followed_us));
 
+    let times = std::iter::once(subjects.followed_us).chain(subjects.step_us);
+    let mut within = Vec::from_iter(times.map(|time_us| Signals::new(subjects.count(), time_us)));
+    let mut held = 0;
     let take = |event: &Event<'_>| {
-        let mut bytes = 0;
         owners.find(event, true, &mut found);
         for subject in &found {
             for (kind, label) in signals(event) {
-                bytes += features.add(*subject, kind, &[&label], event.text(2));
+                (within.iter_mut()).for_each(|one| one.add(subject, &call(event), kind, &label));
             }
         }
-        bytes
+        let bytes: usize = within.iter().map(Signals::bytes).sum();
+        bytes - std::mem::replace(&mut held, bytes)
     };
-    scans
-        .events(is_signal.and(has_id).and(times), texts, take)
-        .await
+    let is_signal = is_signal.and(is_owned.clone());
+    scans.events(is_signal, texts.clone(), take).await?;
+
+    let (mut releases, mut is_traced) = (Releases::default(), vec![false; subjects.count()]);
+    let take = |event: &Event<'_>| {
+        let before = releases.bytes();
+        owners.find(event, true, &mut found);
+        for subject in &found {
+            let call = call(event);
+            (within.iter_mut()).for_each(|one| one.add_call(subject, &call));
+            if let Some(version) = event.text(5) {
+                releases.add(subject, &call, service(event), version);
+            }
+            is_traced[subject.place.number as usize] |= event.text(3) == Some("trace");
+        }
+        releases.bytes() - before
+    };
+    (scans.events(is_owned, texts[..CALL_TEXTS].to_vec(), take)).await?;
+    let signals = within.into_iter().flat_map(Signals::finish);
+    Ok(Met {
+        features: signals.chain(releases.finish(subjects)).collect(),
+        traced: is_traced.into_iter().map(u64::from).sum(),
+    })
 }
 
 /// The columns that [`signals`] reads between the three ids and the two conditions.
@@ -270,8 +294,17 @@ const SIGNAL: [Column; 7] = [
     Column::HttpStatus,
     Column::HttpPath,
 ];
-/// Nearly every span has a release, so that scan reads no text after it.
-const RELEASE_TEXTS: usize = 6;
+/// The scan of all calls reads no text after their name.
+const CALL_TEXTS: usize = 7;
+
+fn call<'a>(event: &Event<'a>) -> Call<'a> {
+    let name = event.text(6).unwrap_or_default();
+    Call {
+        at_us: event.at_us,
+        operation: key_hash(service(event)).rotate_left(1) ^ key_hash(name),
+        trace_id: event.text(2),
+    }
+}
 
 fn service<'a>(event: &Event<'a>) -> &'a str {
     event.text(4).unwrap_or_else(|| {

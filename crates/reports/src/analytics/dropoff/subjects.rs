@@ -1,4 +1,4 @@
-//! The actors that reached the previous step, and the times at which they are followed.
+//! The actors that reached the previous step, their weights, and the times at which they are followed.
 
 use std::cmp::Reverse;
 
@@ -7,7 +7,6 @@ use datafusion::common::HashMap;
 use datafusion::logical_expr::Expr;
 use datafusion::prelude::{col, lit};
 use watershed_query::QueryError;
-use watershed_query::analysis::Window;
 use watershed_query::analysis::range::literal;
 use watershed_query::analysis::run::{Analysis as _, total};
 use watershed_query::analysis::source::{EVENTS, HOT};
@@ -15,101 +14,148 @@ use watershed_schema::{Column, key_hash};
 
 use super::scans::Scans;
 use crate::analytics::funnel::{ACTOR, Funnel, attempts};
+use crate::analytics::watch::{Curve, Watch, median};
+use crate::draw::rounded;
 
-pub(super) const MINUTE_US: i64 = 60_000_000;
-/// An actor that left is followed for at most this long.
-pub(super) const FOLLOWED_US: i64 = 30 * MINUTE_US;
+const MINUTE_US: i64 = 60_000_000;
+/// An actor is followed for at most this long.
+const FOLLOWED_US_MAX: i64 = 30 * MINUTE_US;
 /// A scan skips this many of the longest pauses in which no actor is followed.
-pub(super) const PAUSES_MAX: usize = 24;
+const PAUSES_MAX: usize = 24;
+/// The parts of a full weight. Sums of them are exact, so the order of a scan does not show.
+const WEIGHT_PARTS: u16 = 1 << 15;
+
+/// The part of an actor in the comparison.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Place {
+    /// Its place in [`Subjects`].
+    pub(super) number: u32,
+    /// Whether the funnel does not count it at the step.
+    pub(super) has_left: bool,
+    /// Whether it took the step while it was watched.
+    went_on: bool,
+    weight: u16,
+}
+
+impl Place {
+    /// Adds its weight to those who left, or to those who went on.
+    pub(super) fn add_to(self, sides: &mut [f64; 2]) {
+        sides[usize::from(self.went_on)] += f64::from(self.weight) / f64::from(WEIGHT_PARTS);
+    }
+}
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Subject {
-    /// That of its id.
-    pub(super) hash: u64,
-    /// Its place in [`Subjects`].
-    pub(super) number: u32,
-    pub(super) has_left: bool,
-    /// Whether it was drawn by chance, and so represents others too.
-    pub(super) is_drawn: bool,
-    /// The time of the previous step.
+    pub(super) place: Place,
+    /// The time at which it first reached the previous step.
     pub(super) reached_us: i64,
-    /// The time of the step, or the end of the wait for it.
-    pub(super) until_us: i64,
 }
 
-impl Subject {
-    /// All in the order of their arrival, and the funnel's count of all events and of hot ones.
-    pub(super) async fn all(
+struct Arrival {
+    /// That of its id.
+    hash: u64,
+    reached_us: i64,
+    has_left: bool,
+    watch: Watch,
+}
+
+/// The actors that are compared.
+#[derive(Default)]
+pub(super) struct Subjects {
+    /// By the hash of the id.
+    numbers: HashMap<u64, u32>,
+    /// In the order of their arrival.
+    all: Vec<Subject>,
+    pub(super) left: u64,
+    /// Those of them that still have time.
+    pub(super) undecided: u64,
+    /// The weighted actors that left, and those that went on.
+    pub(super) sizes: [f64; 2],
+    /// The time for which each is followed.
+    pub(super) followed_us: i64,
+    /// A shorter time, in which nine of ten took the step.
+    pub(super) step_us: Option<i64>,
+}
+
+impl Subjects {
+    /// Also returns the funnel's count of all events and of hot ones.
+    pub(super) async fn of(
         funnel: &Funnel,
         scans: &mut Scans<'_>,
-    ) -> Result<(Vec<Self>, [u64; 2]), QueryError> {
+    ) -> Result<(Self, [u64; 2]), QueryError> {
         let (mut all, mut events, mut hot) = (Vec::new(), 0, 0);
-        let previous = funnel.rules.steps - 2;
-        let window_start = if funnel.rules.window == Window::First {
-            0
-        } else {
-            previous
+        let step = funnel.rules.steps - 1;
+        let mut subjects = Self {
+            followed_us: funnel.rules.within_us.min(FOLLOWED_US_MAX),
+            ..Self::default()
         };
         let take = |rows: &RecordBatch| {
             events += total(rows, EVENTS);
             hot += total(rows, HOT);
             let ids = rows.column_by_name(ACTOR);
             let ids = ids.ok_or_else(|| QueryError::internal("the actors are missing"))?;
-            for (row, (times, _)) in attempts(rows)?.enumerate() {
-                let Some(reached_us) = times.get(previous).copied() else {
+            for (row, attempt) in attempts(rows)?.enumerate() {
+                let Some(reached_us) = attempt.arrivals.get(step - 1).copied() else {
                     continue;
                 };
-                let deadline_us = times[window_start].saturating_add(funnel.rules.within_us);
-                let went_on_us = times.get(previous + 1).copied();
-                all.push(Self {
+                let has_left = attempt.arrivals.len() == step;
+                subjects.left += u64::from(has_left);
+                subjects.undecided += u64::from(funnel.is_undecided(&attempt));
+                all.push(Arrival {
                     hash: key_hash(ids.as_string::<i32>().value(row)),
-                    number: 0,
-                    has_left: went_on_us.is_none(),
-                    is_drawn: false,
                     reached_us,
-                    until_us: went_on_us.unwrap_or(deadline_us.min(reached_us + FOLLOWED_US)),
+                    has_left,
+                    watch: funnel.watch(attempt.arrivals, step - 1, step),
                 });
             }
-            Ok(all.capacity() * size_of::<Self>())
+            // The curve and the subjects are made beside them.
+            Ok(all.capacity() * size_of::<Arrival>() + all.len() * 48)
         };
         scans.run(funnel.plan(scans.source)?, take).await?;
-        watershed_memory::request::compute(|| {
-            all.sort_unstable_by_key(|one| (one.reached_us, one.hash));
-        });
-        Ok((all, [events, hot]))
+        watershed_memory::request::compute(|| subjects.weigh(all));
+        Ok((subjects, [events, hot]))
     }
 
-    /// 0 if it left, and 1 if it went on.
-    pub(super) fn side(&self) -> usize {
-        usize::from(!self.has_left)
+    /// Weighs the actors so that the odds of going on are the same for each time of watching. Both
+    /// sides were then watched equally long. No weight is above 1, so the tests stay valid.
+    fn weigh(&mut self, mut all: Vec<Arrival>) {
+        all.sort_unstable_by_key(|one| (one.reached_us, one.hash));
+        let watches = || all.iter().map(|one| one.watch);
+        let curve = Curve::of(watches());
+        let successful = watches().filter(|one| one.took_us.is_some());
+        let usual_us = median(successful.map(|one| one.watched_us).collect());
+        let usual = curve.after(usual_us).value;
+        for (one, number) in all.iter().zip(0..) {
+            let (own, went_on) = (
+                curve.after(one.watch.watched_us).value,
+                one.watch.took_us.is_some(),
+            );
+            let odds = own * (1.0 - usual) / (usual * (1.0 - own));
+            // Equal shares of 0 or 1 give no number, of which `min` takes the other.
+            let weight = if went_on { odds.recip() } else { odds }.min(1.0);
+            let weight = u16::try_from(rounded(weight * f64::from(WEIGHT_PARTS)));
+            let place = Place {
+                number,
+                has_left: one.has_left,
+                went_on,
+                weight: weight.expect("invariant: a weight is at most 1"),
+            };
+            place.add_to(&mut self.sizes);
+            self.numbers.insert(one.hash, number);
+            self.all.push(Subject {
+                place,
+                reached_us: one.reached_us,
+            });
+        }
+        self.all.shrink_to_fit();
+        let took = watches().filter_map(|one| one.took_us);
+        let mut took = Vec::from_iter(took.filter(|took_us| *took_us < self.followed_us));
+        let place = took.len() * 9 / 10;
+        self.step_us = (!took.is_empty()).then(|| *took.select_nth_unstable(place).1);
     }
-}
 
-/// The actors that are compared.
-pub(super) struct Subjects {
-    /// By the hash of the id.
-    numbers: HashMap<u64, u32>,
-    /// In the order of their arrival.
-    all: Vec<Subject>,
-    /// The limit that a sample has for each.
-    pub(super) followed_us: Option<i64>,
-}
-
-impl Subjects {
-    pub(super) fn new(mut all: Vec<Subject>, followed_us: Option<i64>) -> Self {
-        all.shrink_to_fit();
-        for (one, number) in all.iter_mut().zip(0..) {
-            one.number = number;
-            if let Some(followed_us) = followed_us {
-                one.until_us = one.until_us.min(one.reached_us + followed_us);
-            }
-        }
-        let numbers = all.iter().map(|one| (one.hash, one.number)).collect();
-        Self {
-            numbers,
-            all,
-            followed_us,
-        }
+    pub(super) fn count(&self) -> usize {
+        self.all.len()
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -126,27 +172,27 @@ impl Subjects {
         self.all[number as usize]
     }
 
-    /// A condition for the times until the end of the last wait.
-    pub(super) fn until_end(&self) -> Expr {
-        let end_us = self.all.iter().map(|one| one.until_us).max();
-        end_us.map_or(lit(false), |end_us| {
-            col(Column::Timestamp.name()).lt_eq(literal(end_us))
+    /// A condition for the times up to `after_us` after the last arrival.
+    pub(super) fn until(&self, after_us: i64) -> Expr {
+        self.all.last().map_or(lit(false), |last| {
+            col(Column::Timestamp.name()).lt_eq(literal(last.reached_us + after_us))
         })
     }
 
-    /// A condition for at least the times from `before_us` before each arrival to the end of its wait.
-    pub(super) fn times(&self, before_us: i64) -> Expr {
-        let Some(first) = self.all.first() else {
+    /// A condition for at least the times from `before_us` before each arrival to `after_us` after it.
+    pub(super) fn times(&self, before_us: i64, after_us: i64) -> Expr {
+        let Some((first, last)) = self.all.first().zip(self.all.last()) else {
             return lit(false);
         };
-        let (start_us, mut end_us, mut pauses) =
-            (first.reached_us - before_us, first.until_us, Vec::new());
-        for one in &self.all {
-            if one.reached_us - before_us - end_us > MINUTE_US {
-                pauses.push([end_us, one.reached_us - before_us]);
-            }
-            end_us = end_us.max(one.until_us);
-        }
+        let (start_us, end_us) = (first.reached_us - before_us, last.reached_us + after_us);
+        let pauses = (self.all.windows(2)).map(|pair| {
+            [
+                pair[0].reached_us + after_us,
+                pair[1].reached_us - before_us,
+            ]
+        });
+        let mut pauses =
+            Vec::from_iter(pauses.filter(|[from_us, to_us]| to_us - from_us > MINUTE_US));
         pauses.sort_by_key(|[from_us, to_us]| Reverse(to_us - from_us));
         pauses.truncate(PAUSES_MAX);
         let mut ends = [&[start_us, end_us], pauses.as_flattened()].concat();
@@ -163,6 +209,6 @@ impl Subjects {
 }
 
 /// A condition for the events between two times, both inclusive.
-pub(super) fn between(from_us: i64, to_us: i64) -> Expr {
+fn between(from_us: i64, to_us: i64) -> Expr {
     col(Column::Timestamp.name()).between(literal(from_us), literal(to_us))
 }

@@ -37,7 +37,10 @@ pub(super) struct Funnel {
     /// Explains the loss before the step with this number, from 2. Not together with by.
     #[serde(default)]
     why: u32,
-    /// For why: compares a sample, which is quicker among millions of events.
+    /// Selects only the first step by the range, and counts the others after its end.
+    #[serde(default)]
+    follow: bool,
+    /// Has no effect.
     #[serde(default)]
     sample: bool,
     #[serde(flatten)]
@@ -92,6 +95,7 @@ impl Tool for Funnel {
             filters: filters(&self.query),
             from: times.from.clone(),
             to: times.to.clone(),
+            follow: self.follow,
             ..FunnelRequest::default()
         };
         // The console counts steps from 0.
@@ -126,10 +130,21 @@ impl Tool for Funnel {
                 sample: self.sample,
             }),
         };
-        match call.service.analyze(&call.caller, &request).await? {
-            Reply::Funnel(funnel) => steps_of(&funnel, page, &mut report),
-            Reply::Dropoff(dropoff) => reasons(&dropoff, page, &mut report),
+        let coverage = match call.service.analyze(&call.caller, &request).await? {
+            Reply::Funnel(funnel) => {
+                steps_of(&funnel, page, &mut report);
+                funnel.coverage
+            }
+            Reply::Dropoff(dropoff) => {
+                reasons(&dropoff, page, &mut report);
+                dropoff.coverage
+            }
             _ => return Err(internal("is of another kind than the request")),
+        };
+        let missing = coverage.unwrap_or_default().missing_events;
+        if !missing.is_empty() {
+            report.summary(Line::of(&json!({ "missing_events": missing })));
+            report.note("No event of the range has the names in missing_events. Try the nearest.");
         }
         if report.rows() == 0 && self.why == 0 {
             report.note(times.nothing());
@@ -149,6 +164,8 @@ fn steps_of(funnel: &FunnelResponse, page: (usize, usize), report: &mut Report) 
             "group": group.group, "step": number, "event": step.event, "actors": step.actors,
             "from_first": rounded(step.from_first), "from_previous": rounded(step.from_previous),
             "median_ms": step.median_ms, "difference_from_first_group_95": difference,
+            "still_have_time": (step.undecided > 0).then_some(step.undecided),
+            "compared_ms": step.compared_ms, "significant": difference.map(|_| step.significant),
         });
         Line::of(&without(row, &[]))
     });
@@ -159,15 +176,22 @@ fn reasons(dropoff: &DropoffResponse, page: (usize, usize), report: &mut Report)
     report.note(format!(
         "{left} left before this step and {continued} reached it."
     ));
-    if let Some(followed_ms) = dropoff.followed_ms {
+    if dropoff.undecided > 0 {
         report.note(format!(
-            "Counts are estimated from {:.1} % of them, each followed for {:.0} s.",
-            100.0 * dropoff.share,
-            followed_ms / 1_000.0
+            "Of the former, {} still have time.",
+            dropoff.undecided
         ));
     }
-    if dropoff.too_few {
-        report.note("One side has fewer than 10, so the rows are leads and not evidence.");
+    for unknown in &dropoff.unknowns {
+        report.note(unknown.as_str());
+    }
+    if left > 0 && !dropoff.features.iter().any(|feature| feature.significant) {
+        report.note("No difference that was found is larger than chance explains.");
+    }
+    if dropoff.is_truncated {
+        report.note(format!(
+            "Only the {FEATURES_MAX} strongest features are listed."
+        ));
     }
     report.list(&dropoff.features, page, |feature| {
         let row = json!({
