@@ -99,8 +99,10 @@ async function differences(range, signal) {
     sample: "true",
     ...bounds(range),
   });
-  /** @type {{ total: number, selected: number, is_estimate: boolean, sampled: number, different: Row[], alike: string[] }} */
-  const { total, selected, is_estimate, sampled, different, alike } = await json(`outliers?${query}`, { signal });
+  /** @type {{ total: number, selected: number, is_estimate: boolean, is_partial: boolean, sampled: number, different: Row[], alike: string[] }} */
+  const { total, selected, is_estimate, is_partial, sampled, different, alike } = await json(`outliers?${query}`, {
+    signal,
+  });
   if (selected === 0 || selected === total)
     return empty(
       `The box contains ${selected === 0 ? "no" : "all"} events`,
@@ -112,9 +114,12 @@ async function differences(range, signal) {
       "Fields that differ most",
       swatch(`Selection: ${plural(selected, "event")}`, SELECTED),
       swatch(`Baseline: ${count(total - selected)}`, BLUE),
-      sampled < total && muted(`(${count(sampled)} sampled${is_estimate ? "; counts are estimates" : ""})`),
+      sampled < total && muted(`(${count(sampled)} sampled${is_estimate ? "; the baseline is an estimate" : ""})`),
       linkButton("Show events", link("explore", { q, ...rangeParams(box) })),
     ),
+    !different.some((one) => one.is_significant) &&
+      h("p", "alert muted", "No field differs more than chance explains. A box with more events may show more."),
+    is_partial && muted("These events have too many fields or values, so some were not compared. Narrow the search."),
     h("div", "differences", different.map(fieldCard)),
     alike.length > 0 &&
       h("details", "muted", h("summary", {}, `No difference in ${plural(alike.length, "field")}`), alike.join(", ")),
@@ -122,7 +127,7 @@ async function differences(range, signal) {
 }
 
 /** A value of the spans below the events leads to the traces that have both. @param {Row} ranked */
-function fieldCard({ field, is_of_descendants: isBelow, values, score }) {
+function fieldCard({ field, is_of_descendants: isBelow, values, score, is_significant }) {
   /** @param {string} search */
   const open = (search) =>
     isBelow
@@ -131,7 +136,11 @@ function fieldCard({ field, is_of_descendants: isBelow, values, score }) {
   const bar = (/** @type {number} */ share, /** @type {string} */ color) =>
     h("span", { class: "share number", style: { "--share": `${share * 100}%`, "--color": color } }, percent(share));
   return card(
-    heading(field, h("span", { class: "badge", title: "Difference, from 0 to 100" }, Math.round(score * 100))),
+    heading(
+      field,
+      !is_significant && muted("may be chance"),
+      h("span", { class: "badge", title: "Difference, from 0 to 100" }, Math.round(score * 100)),
+    ),
     isBelow && h("p", "muted below", "In child spans"),
     values
       .slice(0, 3)

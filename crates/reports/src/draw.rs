@@ -27,6 +27,13 @@ const DEVIATION_MAX: f64 = 1.5;
 const GAPS_FILLED: u64 = 4;
 /// In fewer slices, counting them costs little more.
 const ESTIMATED_SLICES_MIN: f64 = 32.0;
+/// A comparison counts each run as one event, so it needs many.
+const RUNS_OF_COMPARISONS: u64 = 256;
+/// With short slices, it has a run for each of this many rows of a slice.
+const SLICE_ROWS_PER_RUN: u64 = 32;
+/// It takes runs only if one of this many events meets its condition. A tenth of them then fills
+/// more than the gap between two runs.
+const DENSE: u64 = 16;
 const PRIME: u32 = 2_147_483_647;
 /// The time from a sampled span within which the spans above and below it are sought.
 pub(crate) const NEAR_US: i64 = 300_000_000;
@@ -41,15 +48,6 @@ pub(crate) struct Drawn {
     pub(crate) kept: f64,
     /// All events that meet the condition.
     pub(crate) events: u64,
-    pub(crate) is_estimate: bool,
-}
-
-/// The columns that are read of a sample.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Columns {
-    Few,
-    /// It has half of the runs, if those represent its events.
-    All,
 }
 
 /// The number of events that meet a condition, as far as a first sample tells it.
@@ -94,24 +92,17 @@ impl Drawn {
 }
 
 impl Reader {
-    /// About `wanted` events that meet an SQL condition. Their number is exact unless `may_estimate`.
+    /// About `wanted` events that meet an SQL condition. A large number of them is an estimate.
     #[boxed]
-    pub(crate) async fn draw(
-        &self,
-        condition: &str,
-        wanted: u64,
-        columns: Columns,
-        may_estimate: bool,
-    ) -> Result<Drawn, QueryError> {
+    pub(crate) async fn draw(&self, condition: &str, wanted: u64) -> Result<Drawn, QueryError> {
         let (size, slice_rows) = (self.size(condition).await?, self.engine.slice_rows());
         let wanted = wanted.min(SLICES_MAX * slice_rows);
         let runs_for = |found| rounded((GAPS_FILLED * slice_rows) as f64 / found as f64);
-        let (events, is_estimate) = match size {
-            Size::Known(events) => (events, false),
-            Size::Common(events) if may_estimate && events > 2 * wanted => (events, true),
+        let events = match size {
+            Size::Known(events) => events,
+            Size::Common(events) if events > 2 * wanted => events,
             Size::Rare { found, share }
-                if may_estimate
-                    && share * ESTIMATED_SLICES_MIN < 1.0
+                if share * ESTIMATED_SLICES_MIN < 1.0
                     && scaled(found, share) > 2 * wanted
                     && runs_for(found) <= RUNS_OF_SUMS =>
             {
@@ -122,43 +113,87 @@ impl Reader {
                         .await?,
                     share,
                 ) {
-                    events if events > wanted => (events, true),
+                    events if events > wanted => events,
                     // The first sample has met a burst.
-                    _ => (self.count(condition).await?, false),
+                    _ => self.count(condition).await?,
                 }
             }
-            Size::Common(_) | Size::Rare { .. } => (self.count(condition).await?, false),
+            Size::Common(_) | Size::Rare { .. } => self.count(condition).await?,
         };
         let read = wanted.max(slice_rows / READ_FRACTION_MIN);
         let share = read as f64 / events as f64;
-        let mut sample = None;
-        let fewer = (columns == Columns::All).then_some(self.runs() / 2);
-        for runs in fewer.into_iter().chain([self.runs()]) {
-            let reader = self.sampled(share, runs);
-            let represents = share < 1.0
-                && match size {
-                    Size::Known(_) => false,
-                    Size::Common(_) => true,
-                    // They may all be in one minute.
-                    Size::Rare { .. } => {
-                        let found = reader.count(condition).await? as f64 / read as f64;
-                        (1.0 / DEVIATION_MAX..DEVIATION_MAX).contains(&found)
-                    }
-                };
-            if represents {
-                sample = Some((reader, share, read));
-                break;
-            }
+        let reader = self.sampled(share, self.runs());
+        let represents = share < 1.0
+            && match size {
+                Size::Known(_) => false,
+                Size::Common(_) => true,
+                // They may all be in one minute.
+                Size::Rare { .. } => {
+                    let found = reader.count(condition).await? as f64 / read as f64;
+                    (1.0 / DEVIATION_MAX..DEVIATION_MAX).contains(&found)
+                }
+            };
+        if !represents {
+            return Ok(self.whole(events, wanted));
         }
-        let (reader, share, read) = sample.unwrap_or_else(|| (self.clone(), 1.0, events));
-        let kept = (wanted as f64 / read as f64).min(1.0);
         Ok(Drawn {
             reader,
             share,
-            kept,
+            kept: (wanted as f64 / read as f64).min(1.0),
             events,
-            is_estimate,
         })
+    }
+
+    /// About `wanted` events that meet an SQL condition, chosen one by one among all of them.
+    #[boxed]
+    pub(crate) async fn draw_whole(
+        &self,
+        condition: &str,
+        wanted: u64,
+    ) -> Result<Drawn, QueryError> {
+        Ok(self.whole(self.count(condition).await?, wanted))
+    }
+
+    /// The same from runs, with their number, if the events are many and dense.
+    #[boxed]
+    pub(crate) async fn draw_runs(
+        &self,
+        condition: &str,
+        wanted: u64,
+    ) -> Result<Option<(Drawn, usize)>, QueryError> {
+        let slice_rows = self.engine.slice_rows();
+        let events = match self.size(condition).await? {
+            Size::Common(events) => events,
+            Size::Rare { found, share } if found * DENSE >= slice_rows => scaled(found, share),
+            Size::Known(_) | Size::Rare { .. } => return Ok(None),
+        };
+        let read = (2 * wanted).max(slice_rows / READ_FRACTION_MIN);
+        if events <= read {
+            return Ok(None);
+        }
+        let runs = slice_rows
+            .div_ceil(SLICE_ROWS_PER_RUN)
+            .min(RUNS_OF_COMPARISONS);
+        let (share, runs) = (read as f64 / events as f64, rounded(runs as f64));
+        let reader = self.sampled(share, runs);
+        let found = reader.count(condition).await?;
+        let drawn = Drawn {
+            reader,
+            share,
+            kept: wanted as f64 / found as f64,
+            events: scaled(found, share),
+        };
+        // With fewer, the first sample has met a burst.
+        Ok((found >= wanted).then_some((drawn, runs)))
+    }
+
+    fn whole(&self, events: u64, wanted: u64) -> Drawn {
+        Drawn {
+            reader: self.clone(),
+            share: 1.0,
+            kept: (wanted as f64 / events as f64).min(1.0),
+            events,
+        }
     }
 
     /// A reader for sums of the events that meet a condition, and the share that it sees.

@@ -10,7 +10,7 @@ use watershed_schema::DAY_US;
 use watershed_schema::proto::{Largest, LargestResponse};
 use watershed_supervision::boxed;
 
-use crate::draw::{Columns, scaled};
+use crate::draw::scaled;
 use crate::exact::Exact;
 use crate::selection::between;
 use crate::{Reader, Selection};
@@ -66,7 +66,7 @@ impl Reader {
 
     /// Also returns the share of the events that was examined.
     async fn attribute_sizes(&self, range: &str) -> Result<(Vec<Largest>, f64), QueryError> {
-        let drawn = self.draw(range, SAMPLED, Columns::Few, true).await?;
+        let drawn = self.draw(range, SAMPLED).await?;
         let sql = format!(
             "SELECT {} FROM events WHERE {range} AND {}",
             COLUMNS.join(", "),

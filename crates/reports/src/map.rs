@@ -14,7 +14,7 @@ use watershed_traces::map::{Caller, Map, SPANS_MAX, Sample};
 use watershed_traces::{Scope, Table};
 
 use crate::Reader;
-use crate::draw::{Columns, NEAR_US, SKEW_US};
+use crate::draw::{NEAR_US, SKEW_US};
 use crate::selection::list;
 
 /// The producers that are looked up in the whole range. They represent all that were not near.
@@ -29,9 +29,7 @@ impl Reader {
     /// The calls between services.
     #[boxed]
     pub async fn service_map(&self, mut scope: Scope) -> Result<Map, QueryError> {
-        let drawn = self
-            .draw(&scope.condition(), SPANS_MAX, Columns::Few, true)
-            .await?;
+        let drawn = self.draw(&scope.condition(), SPANS_MAX).await?;
         let sample = Sample::new(drawn.share, drawn.kept);
         let mut spans = Spans {
             batches: Vec::new(),

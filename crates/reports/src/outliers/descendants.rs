@@ -1,10 +1,11 @@
 //! The values that the spans below a sampled span have, also behind a queue.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::RangeInclusive;
 
 use arrow::array::{Array as _, AsArray as _, RecordBatch};
 use arrow::compute::cast;
-use arrow::datatypes::{DataType, Int64Type};
+use arrow::datatypes::{DataType, Float64Type, Int64Type};
 use arrow::error::ArrowError;
 use futures::TryStreamExt as _;
 use watershed_memory::{Purpose, request};
@@ -13,8 +14,9 @@ use watershed_schema::Column;
 
 use super::rank::Present;
 use crate::Reader;
-use crate::draw::{NEAR_US, SKEW_US};
+use crate::draw::{NEAR_US, SKEW_US, rounded};
 use crate::sample::{Sample, each_value, names};
+use crate::selection::MICROS;
 
 /// Beyond it, traces are left out by the end of their id, which is random.
 const SPANS_MAX: usize = 20_000;
@@ -37,14 +39,15 @@ struct Span {
     trace: String,
     id: String,
     parent: String,
-    /// The sample that it is in.
-    side: Option<usize>,
+    start_us: i64,
+    /// If it is in a sample, its entry in [`Tops`].
+    top: Option<(usize, RangeInclusive<i64>)>,
     values: Vec<(String, String)>,
 }
 
-/// The sampled spans by their trace and id, each with its side and its start.
+/// The sampled spans by their trace and id, each with its side and the times at which its descendants may start.
 #[derive(Default)]
-pub(super) struct Tops(BTreeMap<[String; 2], (usize, i64)>);
+pub(super) struct Tops(BTreeMap<[String; 2], (usize, RangeInclusive<i64>)>);
 
 impl Tops {
     pub(super) fn add(&mut self, batch: &RecordBatch, side: usize) -> Result<(), ArrowError> {
@@ -56,6 +59,8 @@ impl Tops {
             [kinds?, traces?, ids?],
             column(Column::Timestamp, &DataType::Int64)?,
         );
+        let durations = column(Column::DurationMs, &DataType::Float64)?;
+        let durations = Vec::from_iter(durations.as_primitive::<Float64Type>());
         for (row, start_us) in times
             .as_primitive::<Int64Type>()
             .values()
@@ -65,23 +70,20 @@ impl Tops {
             let texts = (texts.each_ref())
                 .map(|all| all.is_valid(row).then(|| all.as_string::<i32>().value(row)));
             if let [Some("trace"), Some(trace), Some(id)] = texts {
-                self.0
-                    .insert([trace, id].map(str::to_owned), (side, *start_us));
+                let took_us = rounded(durations[row].unwrap_or(0.0) * 1_000.0);
+                let end_us = (start_us + NEAR_US).saturating_add_unsigned(took_us as u64);
+                let times = start_us - SKEW_US..=end_us.min(i64::MAX / 4);
+                self.0.insert([trace, id].map(str::to_owned), (side, times));
             }
         }
         Ok(())
     }
 
-    fn traces(&self, only_near: bool) -> Subset {
-        let [before_us, after_us] = if only_near {
-            [SKEW_US, NEAR_US]
-        } else {
-            [i64::MAX / 4; 2]
-        };
-        let all = self.0.iter().map(|([trace, _], (_, start_us))| TracePart {
+    fn traces(&self) -> Subset {
+        let all = self.0.iter().map(|([trace, _], (_, times))| TracePart {
             id: trace.clone(),
-            from_us: start_us.saturating_sub(before_us),
-            to_us: start_us.saturating_add(after_us),
+            from_us: *times.start(),
+            to_us: *times.end(),
         });
         Subset::Traces(all.collect())
     }
@@ -93,15 +95,14 @@ impl Reader {
         &self,
         tops: &Tops,
         times: &str,
-        only_near: bool,
     ) -> Result<([Sample; 2], Present), QueryError> {
         let sql = format!(
-            "SELECT trace_id AS _trace, span_id AS _span, parent_id AS _parent, {},
+            "SELECT trace_id AS _trace, span_id AS _span, parent_id AS _parent, {MICROS} AS _start, {},
                CASE WHEN octet_length(attributes) <= {ATTRIBUTES_BYTES_MAX} THEN attributes END AS attributes
              FROM events WHERE event_type = 'trace' AND {times} ORDER BY reverse(trace_id) LIMIT {SPANS_MAX}",
             names(COLUMNS.into_iter())
         );
-        let traces = self.within(tops.traces(only_near));
+        let traces = self.within(tops.traces());
         let (mut batches, mut spans) = (traces.batches(&sql).await?, Vec::new());
         let (mut memory, mut bytes) = (self.engine.memory().empty(Purpose::Query), 0);
         while let Some(batch) = batches.try_next().await? {
@@ -143,7 +144,8 @@ fn read(batch: &RecordBatch, tops: &Tops) -> Result<Vec<Span>, ArrowError> {
         trace: text(0, row).to_owned(),
         id: text(1, row).to_owned(),
         parent: text(2, row).to_owned(),
-        side: (tops.0.get(&[0, 1].map(|at| text(at, row).to_owned()))).map(|(side, _)| *side),
+        start_us: batch.column(3).as_primitive::<Int64Type>().value(row),
+        top: (tops.0.get(&[0, 1].map(|at| text(at, row).to_owned()))).cloned(),
         values: Vec::new(),
     }));
     each_value(batch, |row, field, value| {
@@ -157,7 +159,10 @@ fn count(trace: &[Span], samples: &mut [Sample; 2], present: &mut Present) {
     for span in trace.iter().filter(|span| !span.parent.is_empty()) {
         children.entry(&span.parent).or_default().push(span);
     }
-    for (top, side) in trace.iter().filter_map(|span| Some((span, span.side?))) {
+    for top in trace {
+        let Some((side, times)) = top.top.clone() else {
+            continue;
+        };
         let (mut below, mut at) = (vec![top], 0);
         while at < below.len() {
             let space = DESCENDANTS_MAX + 1 - below.len();
@@ -166,6 +171,7 @@ fn count(trace: &[Span], samples: &mut [Sample; 2], present: &mut Present) {
                     .get(&below[at].id)
                     .into_iter()
                     .flatten()
+                    .filter(|span| times.contains(&span.start_us))
                     .take(space),
             );
             at += 1;

@@ -5,8 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::Serialize;
 use watershed_panels::term;
+use watershed_schema::proto::Estimate;
 use watershed_schema::{Column, Kind};
 
+use crate::analytics::statistics::{self, Proportion};
 use crate::sample::{Counts, Sample};
 
 /// A numeric field with more distinct values is compared by the ranges that start at these quantiles.
@@ -28,6 +30,15 @@ pub struct Difference {
     pub score: f64,
     /// Up to five: the one that is most in excess, and then the most frequent.
     pub values: Vec<Share>,
+    /// The excess of the first value, with its 95 % interval.
+    pub difference: Option<Estimate>,
+    /// Whether chance does not explain that excess, given the number of values that were compared.
+    pub is_significant: bool,
+    #[serde(skip)]
+    pub(super) ln_p: f64,
+    /// The values that more than one event has.
+    #[serde(skip)]
+    pub(super) tests: usize,
 }
 
 /// A value or a range of a field.
@@ -47,9 +58,11 @@ pub struct Share {
 /// For each side, the number of events that have a field, if an event can have several values of it.
 pub(super) type Present = [BTreeMap<String, usize>; 2];
 
+/// `worths` are the parts of an independent event that an event of each side is worth.
 pub(super) fn all(
     samples: &[Sample; 2],
     present: Option<&Present>,
+    worths: [f64; 2],
     is_compared: impl Fn(&str) -> bool,
 ) -> Vec<Difference> {
     let fields = BTreeSet::from_iter(samples.iter().flat_map(|sample| sample.fields.keys()));
@@ -79,7 +92,9 @@ pub(super) fn all(
         let entries = entries
             .into_iter()
             .chain([(None, Some(term(field, None)), absent)]);
-        let mut values = Vec::from_iter(entries.filter(|entry| entry.2 != [0, 0]).map(share));
+        let entries = Vec::from_iter(entries.filter(|entry| entry.2 != [0, 0]));
+        let tests = entries.iter().filter(|(.., [a, b])| a + b > 1).count();
+        let mut values = Vec::from_iter(entries.into_iter().map(share));
         // One standard error is taken off each value, so that ids score nothing.
         let excess = |one: &Share| {
             one.selected - one.others - (one.selected / events[0] + one.others / events[1]).sqrt()
@@ -93,11 +108,25 @@ pub(super) fn all(
         let size = |one: &Share| one.selected.max(one.others / 2.0);
         (values.get_mut(1..)?).sort_by(|one, other| size(other).total_cmp(&size(one)));
         values.truncate(VALUES_MAX);
+        let shares = [values[0].selected, values[0].others];
+        let [selected, others] = [0, 1].map(|side| Proportion {
+            value: shares[side],
+            size: samples[side].events as f64 * worths[side],
+        });
+        let is_shared = selected.value * events[0] > 1.5;
         Some(Difference {
             field: field.clone(),
             is_of_descendants: present.is_some(),
             score: score.min(1.0),
             values,
+            difference: statistics::difference(selected.wilson(), others.wilson()),
+            is_significant: false,
+            ln_p: if is_shared {
+                statistics::ln_p_of_excess(selected, others)
+            } else {
+                0.0
+            },
+            tests,
         })
     };
     let fields = fields.into_iter().filter(|field| is_compared(field));

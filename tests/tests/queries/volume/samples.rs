@@ -148,24 +148,23 @@ fn check_samples(shop: &Shop) {
 
 fn check_dropoff(shop: &Shop) {
     let funnel = json!({ "steps": [{ "event": "Viewed" }, { "event": "Bought" }], "within": "1h", "from": "$from" });
-    let [exact, sampled] = [false, true].map(|sample| {
-        shop.json(&format!(
-            "/v1/analytics/dropoff {}",
-            json!({ "funnel": funnel, "step": 2, "sample": sample })
-        ))
+    let body = json!({ "funnel": funnel, "step": 2, "sample": true });
+    let found = shop.json(&format!("/v1/analytics/dropoff {body}"));
+    assert_eq!(found["share"], 1.0);
+    let first = [0, 1].map(|at| {
+        (
+            found["features"][at]["label"].clone(),
+            found["features"][at]["left"].clone(),
+        )
     });
-    assert!(exact["share"] == 1.0 && sampled["share"].as_f64().expect("a share") < 0.5);
-    assert_eq!(sampled["left"], exact["left"]);
-    for found in [&exact, &sampled] {
-        assert_eq!(found["features"][0]["label"], "properties.plan = free");
-        assert_near(
-            &found["features"][0]["left"],
-            (VISITS + IN_THE_MINUTE) / 4,
-            0.25,
-        );
-        assert_eq!(found["features"][1]["label"], "browser: CartLost");
-        assert_eq!(found["features"][1]["left"], 60);
-    }
+    let expected = [
+        ("properties.plan = free", (VISITS + IN_THE_MINUTE) / 4),
+        ("browser: CartLost", 60),
+    ];
+    assert_eq!(
+        first,
+        expected.map(|(label, left)| (json!(label), json!(left)))
+    );
 }
 
 #[tokio::test]
@@ -215,7 +214,7 @@ async fn samples_represent_both_tiers_and_only_the_events_that_the_tenant_has() 
 }
 
 #[tokio::test]
-async fn sampled_dropoff_finds_a_minute_of_usual_traffic_and_skips_other_times() {
+async fn dropoff_finds_a_minute_of_usual_traffic() {
     let shop = Shop::new(256, &[FLUSHING]);
     let (mut all, mut theirs) = (Vec::new(), Vec::new());
     for mut visit in shop.visits(0..22) {
@@ -241,29 +240,18 @@ async fn sampled_dropoff_finds_a_minute_of_usual_traffic_and_skips_other_times()
     shop.store("another", &theirs);
     shop.store_settled(all).await;
     let funnel = json!({ "steps": [{ "event": "Viewed" }, { "event": "Bought" }], "within": "1h", "from": "$from" });
-    let rows = || shop.server.metric("watershed_query_rows_decoded_total");
-    let cause = |sample| {
-        let body = json!({ "funnel": funnel, "step": 2, "sample": sample });
+    let cause = || {
+        let body = json!({ "funnel": funnel, "step": 2 });
         let found = shop.json(&format!("/v1/analytics/dropoff {body}"));
-        assert_eq!(
-            found["followed_ms"].as_f64(),
-            bool::then_some(sample, 120_000.0)
-        );
         assert_eq!(
             found["features"][0]["label"], "browser: CartLost",
             "{found}"
         );
         found["features"][0]["left"].clone()
     };
-    cause(true);
-    let [exact, sampled] = [false, true].map(|sample| {
-        let before = rows();
-        assert_eq!(cause(sample), 10);
-        rows() - before
-    });
-    assert!(2.0 * sampled < exact, "{sampled} of {exact} rows");
+    assert_eq!(cause(), 10);
     shop.run(&["lake", "delete", "--tenant=default", "--actor=user1000x"]);
-    assert_eq!(cause(true), 9);
+    assert_eq!(cause(), 9);
 }
 
 #[tokio::test]
@@ -280,11 +268,12 @@ async fn outliers_of_the_whole_day_are_estimated_only_on_request() {
     shop.store_settled(spans.collect()).await;
     let slow = "/v1/outliers?$day&q=duration_ms:*&selection=duration_ms:4000";
     let estimated = shop.json(&format!("{slow}&sample=true"));
-    assert_near(&estimated["selected"], 3_300, 0.2);
+    assert_eq!(estimated["selected"], 3_300);
+    assert_near(&estimated["total"], 19_800, 0.2);
     assert!(
         estimated["different"].to_string().contains("slow"),
         "{estimated}"
     );
-    assert_ne!(estimated["selected"], 3_300);
-    assert_eq!(shop.json(slow)["selected"], 3_300);
+    assert_ne!(estimated["total"], 19_800);
+    assert_eq!(shop.json(slow)["total"], 19_800);
 }

@@ -21,7 +21,7 @@ pub(super) struct Compare {
     query: String,
     /// A search for the unusual ones among them, such as duration_ms:>1s or is_error:true
     selection: String,
-    /// Estimates large counts from a sample, which is much faster.
+    /// Takes the other events from a sample of the range, which is much faster.
     #[serde(default)]
     sample: bool,
     #[serde(flatten)]
@@ -60,18 +60,19 @@ impl Tool for Compare {
             "{selected} events are selected and {others} are not; {sampled} were compared."
         ));
         if outliers.is_estimate {
-            report.note("The first two numbers are estimates.");
+            report.note("The second number is an estimate.");
         }
         if outliers.is_partial {
             report.note(PARTIAL);
         }
-        if outliers.different.is_empty() {
+        if !outliers.different.iter().any(|one| one.is_significant) {
             report.note("No field differs more than chance explains.");
         }
         report.list(outliers.different, page, |one| {
             let top = &one.values[0];
             let [selected, others] = [top.selected, top.others].map(rounded);
             let mut line = json!({ "field": one.field, "value": top.value, "selected": selected, "others": others });
+            line["significant"] = one.is_significant.into();
             if one.is_of_descendants {
                 line["of_descendants"] = true.into();
             }
