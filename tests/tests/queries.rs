@@ -1,6 +1,7 @@
 //! SQL against a real node: correct answers in both tiers, limits, and error messages.
 
 mod answers;
+mod conclusions;
 mod fields;
 mod isolation;
 mod long;

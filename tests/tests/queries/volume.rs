@@ -3,4 +3,4 @@
 mod ahead;
 mod kinds;
 mod samples;
-mod shop;
+pub(super) mod shop;

@@ -11,9 +11,9 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::queries::node::JSON;
 
 pub(super) const VISITS_PER_HOUR: i64 = 300;
-pub(super) const FLUSHING: &str = "flush_interval=1s";
+pub(crate) const FLUSHING: &str = "flush_interval=1s";
 
-pub(super) struct Shop {
+pub(crate) struct Shop {
     pub(super) server: Server,
     slice_rows: usize,
     /// Files settle five minutes after the end of their hour.
@@ -88,7 +88,7 @@ fn start(dir: &tempfile::TempDir, slice_rows: usize, more: &[&str]) -> Server {
 }
 
 impl Shop {
-    pub(super) fn new(slice_rows: usize, settings: &[&str]) -> Self {
+    pub(crate) fn new(slice_rows: usize, settings: &[&str]) -> Self {
         let dir = tempfile::tempdir().expect("a folder");
         let end_s = (Utc::now().timestamp() - 360) / 3_600 * 3_600;
         Self {
@@ -140,7 +140,7 @@ impl Shop {
     }
 
     /// Stores the events in two flushes, because a small file is settled only by a merge.
-    pub(super) async fn store_settled(&self, events: Vec<Value>) {
+    pub(crate) async fn store_settled(&self, events: Vec<Value>) {
         let mut random = fastrand::Rng::with_seed(1);
         let halves: (Vec<_>, Vec<_>) = events.into_iter().partition(|_| random.bool());
         for half in [halves.0, halves.1] {
@@ -180,7 +180,7 @@ impl Shop {
         response.body
     }
 
-    pub(super) fn json(&self, request: &str) -> Value {
+    pub(crate) fn json(&self, request: &str) -> Value {
         serde_json::from_str(&self.ask(request)).expect("JSON")
     }
 }
