@@ -93,6 +93,9 @@ fn is_caused_by_sql(error: &DataFusionError) -> bool {
         "Regular expression did not compile",
         "Error evaluating filter predicate",
         "type_coercion\n",
+        "array_resize: failed to convert size",
+        "Min/Max accumulator not implemented",
+        "DISTINCT aggregate should have exactly one argument",
     ];
     marks.iter().any(|mark| text.contains(mark))
 }
@@ -132,7 +135,7 @@ fn message(error: &DataFusionError, sql: &str) -> String {
             other => other.to_string(),
         },
         DataFusionError::SQL(cause, _) => syntax(cause, sql),
-        DataFusionError::NotImplemented(what) => format!("not supported: {what}"),
+        DataFusionError::NotImplemented(what) => format!("not supported: {}", unsupported(what)),
         _ => {
             let text = root.message();
             let text = InScan::find(&text).unwrap_or(&text);
@@ -148,6 +151,18 @@ fn message(error: &DataFusionError, sql: &str) -> String {
         message.replace_range(start..end, " … ");
     }
     message
+}
+
+/// Explains an expression that cannot be computed where it is.
+fn unsupported(what: &str) -> &str {
+    match between(what, "does not support logical expression ", "(") {
+        Some("Exists" | "InSubquery" | "ScalarSubquery") => {
+            "this subquery; IN and EXISTS belong in WHERE or HAVING, and other forms can be \
+             computed for all keys and joined"
+        }
+        Some("WindowFunction") => "a window function in this place; filter by it with QUALIFY",
+        _ => what,
+    }
 }
 
 fn between<'a>(text: &'a str, start: &str, end: &str) -> Option<&'a str> {

@@ -16,6 +16,7 @@ use datafusion::prelude::{SessionConfig, SessionContext};
 use crate::runtime::pool::QueryPool;
 use crate::runtime::{BATCH_ROWS_MAX, Scope};
 use crate::semantics::instants::MarkInstants;
+use crate::upstream::null_choices::Nvl2;
 use crate::upstream::unique_keys::ForgetWrongKeys;
 use crate::upstream::{aggregate_filters, aggregate_schema, struct_fields, window_limits};
 use crate::{functions, spill};
@@ -74,5 +75,7 @@ fn finish(state: SessionStateBuilder) -> Result<SessionContext> {
         .with_relation_planners(vec![Arc::new(ForgetWrongKeys::default())])
         .with_analyzer_rules(analyzer::rules())
         .with_optimizer_rules(rules::logical()?);
-    Ok(functions::session(state))
+    let session = functions::session(state);
+    session.register_udf(Nvl2.into());
+    Ok(session)
 }

@@ -9,10 +9,13 @@ pub(crate) mod aggregate_schema;
 pub(crate) mod aggregate_statistics;
 pub(crate) mod arithmetic;
 pub(crate) mod case_branches;
+pub(crate) mod coarse_bins;
 pub(crate) mod coarser_times;
 pub(crate) mod computed_orders;
 pub(crate) mod constant_keys;
 pub(crate) mod correlated;
+pub(crate) mod correlated_keys;
+pub(crate) mod distant_frames;
 pub(crate) mod distant_years;
 pub(crate) mod distinct_from;
 pub(crate) mod distinct_limits;
@@ -20,15 +23,19 @@ pub(crate) mod empty_subqueries;
 pub(crate) mod equal_projections;
 pub(crate) mod filtered_arguments;
 pub(crate) mod fractions;
+pub(crate) mod hidden_values;
 pub(crate) mod ignored_arguments;
 pub(crate) mod in_elements;
 pub(crate) mod in_lists;
 pub(crate) mod in_subqueries;
 pub(crate) mod join_filters;
 pub(crate) mod lossy_casts;
+pub(crate) mod map_keys;
 pub(crate) mod mirrored_equalities;
 pub(crate) mod multisets;
 pub(crate) mod named_windows;
+pub(crate) mod nested_orders;
+pub(crate) mod null_choices;
 pub(crate) mod offsets;
 pub(crate) mod order_by_position;
 mod outer_names;
@@ -55,7 +62,10 @@ pub(crate) use watershed_execution::upstream::{aggregate_shortcuts, window_frame
 /// The plan of a statement, with the corrections that need both its text and its plan.
 pub(crate) async fn plan(state: &SessionState, mut statement: Statement) -> Result<LogicalPlan> {
     let names = outer_names::BareNames::of(&mut statement);
-    let plan = wildcards::plan(state, statement).await?;
+    let mut plan = wildcards::plan(state, statement.clone()).await?;
+    if let Some(state) = unique_keys::without_keys(state, &plan)? {
+        plan = wildcards::plan(&state, statement).await?;
+    }
     names.check(&plan)?;
     Ok(plan)
 }

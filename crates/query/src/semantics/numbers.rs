@@ -17,6 +17,7 @@ use datafusion::logical_expr::{
 use crate::functions::Internal;
 use crate::functions::checked_sum::CHECKED_SUM;
 use crate::plans::{compared, literal, replace};
+use crate::upstream::correlated_keys;
 
 /// Aggregates that skip values that are not finite.
 const STATISTICS: [&str; 13] = [
@@ -40,7 +41,7 @@ fn is_double(expr: &Expr, schema: &DFSchema) -> bool {
 }
 
 fn canonicalize(expr: &mut Expr, schema: &DFSchema) {
-    if is_double(expr, schema) && !is_ordinary_constant(expr) {
+    if is_double(expr, schema) && !is_ordinary_constant(expr) && !correlated_keys::is_key(expr) {
         replace(expr, |value| Internal::Canonical.of(value));
     }
 }
@@ -200,7 +201,7 @@ fn keys_of(element: &mut Expr) -> Vec<&mut Expr> {
 }
 
 fn canonicalize_named(expr: &mut Expr, schema: &DFSchema) {
-    if is_double(expr, schema) {
+    if is_double(expr, schema) && !correlated_keys::is_key(expr) {
         let name = NamePreserver::new_for_projection().save(expr);
         replace(expr, |value| {
             name.restore(Internal::Canonical.of(value.unalias()))

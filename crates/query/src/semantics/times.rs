@@ -19,14 +19,7 @@ use crate::functions::dates;
 use crate::plans::{compared, replace};
 
 /// The functions that return their arguments in one type.
-const CHOOSERS: [&str; 6] = [
-    "coalesce",
-    "greatest",
-    "least",
-    "make_array",
-    "nullif",
-    "nvl2",
-];
+const CHOOSERS: [&str; 5] = ["coalesce", "greatest", "least", "make_array", "nullif"];
 
 fn is_microseconds(expr: &Expr, schema: &DFSchema) -> bool {
     matches!(expr.get_type(schema), Ok(Timestamp(Microsecond, _)))

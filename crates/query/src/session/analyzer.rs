@@ -19,10 +19,11 @@ use crate::optimizer::substring;
 use crate::runtime::check_cancelled;
 use crate::semantics::{ids, instants, numbers, released, text_numbers, times, zones};
 use crate::upstream::{
-    aggregate_orders, aggregate_shortcuts, arithmetic, case_branches, coarser_times, correlated,
-    distant_years, empty_subqueries, equal_projections, filtered_arguments, fractions,
-    ignored_arguments, in_elements, in_lists, in_subqueries, lossy_casts, multisets, offsets,
-    recursive_fields, regexes, set_comparisons, similar_to, volatile, window_frames,
+    aggregate_orders, aggregate_shortcuts, arithmetic, case_branches, coarse_bins, coarser_times,
+    correlated, distant_frames, distant_years, empty_subqueries, equal_projections,
+    filtered_arguments, fractions, hidden_values, ignored_arguments, in_elements, in_lists,
+    in_subqueries, lossy_casts, map_keys, multisets, null_choices, offsets, recursive_fields,
+    regexes, set_comparisons, similar_to, volatile, window_frames,
 };
 
 /// DataFusion's analyzer rules between ours.
@@ -45,12 +46,15 @@ impl AnalyzerRule for BeforeCoercion {
     fn analyze(&self, plan: LogicalPlan, _: &ConfigOptions) -> Result<LogicalPlan> {
         let mut types_changed = false;
         let plan = plan.transform_up_with_subqueries(|mut node| {
+            volatile::check_aliases(&node)?;
             correlated::correct_lateral(&mut node)?;
             types_changed |= times::unite_microseconds(&mut node)?;
             let node = rewrite_expressions(node, &mut |expr, schema| {
                 expansion::check_sizes(expr, schema)?;
                 ignored_arguments::correct(expr)?;
                 set_comparisons::use_in(expr);
+                types_changed |= null_choices::correct(expr, schema);
+                types_changed |= map_keys::correct(expr, schema)?;
                 filtered_arguments::correct(expr, schema);
                 aggregate_orders::correct(expr);
                 text_numbers::read_paths_as_numbers(expr, schema);
@@ -64,6 +68,7 @@ impl AnalyzerRule for BeforeCoercion {
                 types_changed |= times::keep_microseconds(expr, schema);
                 types_changed |= times::share_microseconds(expr, schema);
                 types_changed |= zones::share_zone(expr, schema);
+                coarse_bins::correct(expr, schema);
                 coarser_times::correct(expr, schema);
                 types_changed |= lossy_casts::correct(expr, schema);
                 types_changed |= arithmetic::correct(expr, schema);
@@ -71,6 +76,7 @@ impl AnalyzerRule for BeforeCoercion {
                     correlated::correct(expr, schema)? || empty_subqueries::correct(expr);
                 set_comparisons::correct(expr)
             })?;
+            set_comparisons::check_place(&node)?;
             Ok(Transformed::yes(if types_changed {
                 node.recompute_schema()?
             } else {
@@ -115,10 +121,12 @@ impl AnalyzerRule for AfterCoercion {
                 in_elements::correct(expr);
                 case_branches::correct(expr, schema);
                 volatile::correct(expr);
+                distant_frames::correct(expr);
                 substring::apply(expr, schema);
                 bounded::apply(expr, schema);
                 window_frames::correct(expr, schema);
                 aggregate_shortcuts::correct(expr);
+                hidden_values::correct(expr, schema);
                 Ok(())
             })?;
             let mut node = multisets::correct(numbers::correct_keys(node)?)?;

@@ -14,7 +14,7 @@ use watershed_memory::Reservation;
 use crate::limits::{batch_size, checkpoint, expansion};
 use crate::optimizer::unused_columns;
 use crate::runtime::{Scope, threads};
-use crate::upstream::top_groups;
+use crate::upstream::{top_groups, volatile};
 
 /// Optimizing a larger plan keeps a thread busy for a noticeable time.
 const LARGE_NODES: usize = 1_000;
@@ -67,6 +67,8 @@ impl Planner {
         options.optimizer.enable_round_robin_repartition =
             batch_rows >= batch_size::WIDE_ROWS && !scope.is_spilling();
         options.optimizer.enable_topk_aggregation = top_groups::is_allowed(&plan)?;
+        // A scan would compute a volatile key again for the filter of a sort.
+        options.optimizer.enable_topk_dynamic_filter_pushdown &= !volatile::is_in(&plan)?;
         Ok((
             Self {
                 state: Box::new(state),

@@ -30,6 +30,7 @@ use crate::upstream::constant_keys::KeepConstantKeys;
 use crate::upstream::distinct_limits::UnlimitSortedDistinct;
 use crate::upstream::join_filters::BelowJoins;
 use crate::upstream::mirrored_equalities::ConstantsLast;
+use crate::upstream::nested_orders::SortNestedKeysWhole;
 use crate::upstream::padded_constants::ForgetPaddedConstants;
 use crate::upstream::unique_keys::{DEPENDENT_RULES, ForgetWrongKeys};
 use crate::upstream::volatile::{self, UnlessVolatile};
@@ -112,6 +113,7 @@ fn common() -> Result<Vec<PhysicalRule>> {
     })?;
     rules.push(Arc::new(SinglePhase));
     rules.push(Arc::new(UnlimitSortedDistinct));
+    rules.push(Arc::new(SortNestedKeysWhole));
     Ok(rules)
 }
 

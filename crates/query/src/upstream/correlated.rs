@@ -18,6 +18,7 @@ use datafusion::logical_expr::{
     binary_expr, lit, scalar_subquery, when,
 };
 
+use super::correlated_keys;
 use crate::functions::Internal;
 use crate::limits::expansion;
 use crate::plans::without_alias;
@@ -101,6 +102,9 @@ pub(crate) fn correct_lateral(node: &mut LogicalPlan) -> Result<()> {
         Rows::Total(total) if !total.conditions.is_empty() => {
             refuse("LATERAL and a condition on an aggregate without GROUP BY")
         }
+        _ if correlated_keys::repeats_distinct_rows(&subquery.subquery)? => {
+            refuse("LATERAL and DISTINCT or GROUP BY, unless its WHERE compares the keys with =")
+        }
         _ => Ok(()),
     }
 }
@@ -115,7 +119,7 @@ fn refuse<T>(form: &str) -> Result<T> {
 /// Partitions the windows by the keys, and refuses what cannot be corrected.
 fn prepare(subquery: &mut Subquery) -> Result<Rows> {
     let mut stack = Vec::new();
-    let plan = LogicalPlan::clone(&subquery.subquery).transform_up(|mut node| {
+    let plan = correlated_keys::correct(&subquery.subquery)?.transform_up(|mut node| {
         let inputs = stack.split_off(stack.len() - node.inputs().len());
         stack.push(rows_of(&mut node, inputs)?);
         Ok(Transformed::yes(node))
@@ -199,21 +203,9 @@ fn combined(node: &LogicalPlan, inputs: &[Rows]) -> Result<Rows> {
 /// Adds what a condition equates with the outer row. `None` if it compares in another way.
 fn with_keys(mut keys: Vec<Expr>, condition: &Expr) -> Option<Vec<Expr>> {
     for term in split_conjunction(condition) {
-        if !term.contains_outer() || !term.any_column_refs() {
-            continue;
+        if term.contains_outer() && term.any_column_refs() {
+            keys.push(correlated_keys::equality(term)?.0.clone());
         }
-        let Expr::BinaryExpr(binary) = term else {
-            return None;
-        };
-        let (inner, outer) = match binary.left.contains_outer() {
-            true => (&binary.right, &binary.left),
-            false => (&binary.left, &binary.right),
-        };
-        let is_equality = matches!(binary.op, Operator::Eq | Operator::IsNotDistinctFrom);
-        if !is_equality || inner.contains_outer() || outer.any_column_refs() {
-            return None;
-        }
-        keys.push(Expr::clone(inner));
     }
     Some(keys)
 }

@@ -3,11 +3,10 @@
 //! With groups or a window, DataFusion computes them for all rows, so a filter cannot prevent an
 //! error (apache/datafusion#24444).
 
-use arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
-use datafusion::common::tree_node::TreeNode as _;
-use datafusion::logical_expr::{Case, Expr, ExprSchemable as _};
+use datafusion::logical_expr::{Case, Expr};
 
+use super::case_branches::may_fail;
 use crate::plans::replace;
 
 pub(crate) fn correct(expr: &mut Expr, schema: &DFSchema) {
@@ -32,22 +31,6 @@ pub(crate) fn correct(expr: &mut Expr, schema: &DFSchema) {
             });
         }
     }
-}
-
-/// Our own functions, whose names begin with `_`, and the casts of their times do not.
-fn may_fail(argument: &Expr, schema: &DFSchema) -> bool {
-    let fails = argument.exists(|part| {
-        Ok(match part {
-            Expr::Cast(cast) => !matches!(
-                (cast.expr.get_type(schema)?, cast.field.data_type()),
-                (DataType::Timestamp(..), DataType::Int64)
-            ),
-            Expr::BinaryExpr(binary) => binary.op.is_numerical_operators(),
-            Expr::ScalarFunction(call) => !call.name().starts_with('_'),
-            _ => false,
-        })
-    });
-    fails.unwrap_or(true)
 }
 
 #[cfg(test)]

@@ -46,6 +46,11 @@ pub(crate) fn correct(expr: &mut Expr) -> Result<()> {
             )
         }
         Expr::AggregateFunction(call) if call.params.distinct => check_distinct(call.func.name()),
+        Expr::WindowFunction(call)
+            if call.params.args.is_empty() && call.fun.name().ends_with("_value") =>
+        {
+            plan_err!("{} needs an argument", call.fun.name())
+        }
         Expr::WindowFunction(call) if call.params.distinct => check_distinct(call.fun.name()),
         _ => Ok(()),
     }

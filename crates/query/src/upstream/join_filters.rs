@@ -1,7 +1,8 @@
-//! Keeps physical filters from moving across joins.
+//! Keeps physical filters from moving across joins and volatile values.
 //!
 //! DataFusion matches their columns by name, and both sides of a join of `events` have the same
 //! names (apache/datafusion#25296). The logical optimizer has already moved the filters that can.
+//! Below a volatile value, a filter would compute it again (#24720).
 
 use std::sync::Arc;
 
@@ -11,18 +12,19 @@ use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursio
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_plan::ExecutionPlan;
 
+use super::volatile;
 use crate::plans::is_join;
 
 type Plan = Arc<dyn ExecutionPlan>;
 
-/// Applies a rule separately to each of the largest parts of a plan that have no join.
+/// Applies a rule separately to each of the largest parts of a plan that have neither.
 #[derive(Debug)]
 pub(crate) struct BelowJoins(pub(crate) Arc<dyn PhysicalOptimizerRule + Send + Sync>);
 
 impl PhysicalOptimizerRule for BelowJoins {
     fn optimize(&self, plan: Plan, options: &ConfigOptions) -> Result<Plan> {
         let plan = plan.transform_down(|part| {
-            if part.exists(|node| Ok(is_join(node.as_ref())))? {
+            if part.exists(|node| Ok(is_join(node.as_ref()) || volatile::is_computed_by(node)))? {
                 return Ok(Transformed::no(part));
             }
             let optimized = self.0.optimize(part, options)?;

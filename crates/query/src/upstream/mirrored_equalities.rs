@@ -46,7 +46,7 @@ impl OptimizerRule for ConstantsLast {
                 _ => {}
             }
         }
-        PushDownFilter::new().rewrite(plan, config)
+        super::volatile::push_down_filter(plan, config)
     }
 }
 

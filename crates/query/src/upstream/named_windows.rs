@@ -48,7 +48,22 @@ fn expand_in(select: &mut Select, copied_bytes: &mut usize) -> Result<(), QueryE
     };
     walk::try_change(&mut select.projection, &mut visit)?;
     let qualify = select.qualify.as_mut();
-    qualify.map_or(Ok(()), |condition| walk::try_change(condition, visit))
+    qualify.map_or(Ok(()), |condition| {
+        walk::try_change(condition, |mut node| {
+            // There it does not know the name by itself either (apache/datafusion#26515).
+            if let NodeMut::AfterExpr(Expr::Function(call)) = &mut node
+                && let Some(WindowType::NamedWindow(name)) = &call.over
+            {
+                call.over = Some(WindowType::WindowSpec(WindowSpec {
+                    window_name: Some(name.clone()),
+                    partition_by: Vec::new(),
+                    order_by: Vec::new(),
+                    window_frame: None,
+                }));
+            }
+            visit(node)
+        })
+    })
 }
 
 fn inherit(

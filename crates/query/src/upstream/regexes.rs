@@ -1,7 +1,8 @@
 //! Keeps the optimizer from simplifying two kinds of regular expressions.
 //!
 //! It turns a match of `.*` into `IS NOT NULL`, which is false instead of NULL for NULL, and a
-//! literal backslash into the escape character of `LIKE`.
+//! literal backslash into the escape character of `LIKE`. It also fails for empty flags
+//! (apache/datafusion#24987).
 
 use datafusion::logical_expr::{Expr, lit};
 
@@ -12,6 +13,11 @@ pub(crate) fn correct(expr: &mut Expr) {
         Expr::BinaryExpr(binary) if is_regex(binary.op) => protect(&mut binary.right),
         Expr::ScalarFunction(call) if call.name() == "regexp_like" => {
             call.args.get_mut(1).into_iter().for_each(protect);
+        }
+        Expr::ScalarFunction(call)
+            if call.name() == "regexp_replace" && call.args.get(3) == Some(&lit("")) =>
+        {
+            call.args.pop();
         }
         _ => {}
     }

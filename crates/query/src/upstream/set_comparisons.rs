@@ -5,9 +5,10 @@
 
 use std::sync::Arc;
 
-use datafusion::common::{Column, Result};
+use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
+use datafusion::common::{Column, Result, plan_err};
 use datafusion::logical_expr::expr::{InSubquery, SetComparison, SetQuantifier};
-use datafusion::logical_expr::{Expr, LogicalPlanBuilder, Operator, Subquery};
+use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Operator, Subquery};
 
 use crate::plans::replace;
 
@@ -49,6 +50,22 @@ pub(crate) fn correct(expr: &mut Expr) -> Result<()> {
         }
         _ => Ok(()),
     }
+}
+
+/// Refuses `ANY` and `ALL` as a value, which DataFusion cannot plan (apache/datafusion#24972).
+pub(crate) fn check_place(node: &LogicalPlan) -> Result<()> {
+    if let LogicalPlan::Projection(_) | LogicalPlan::Aggregate(_) | LogicalPlan::Window(_) = node {
+        node.apply_expressions(|expr| {
+            if expr.exists(|part| Ok(matches!(part, Expr::SetComparison(_))))? {
+                return plan_err!(
+                    "ANY and ALL of a subquery belong in WHERE or HAVING; \
+                     elsewhere, compare with (SELECT min(…) …) or (SELECT max(…) …)"
+                );
+            }
+            Ok(TreeNodeRecursion::Continue)
+        })?;
+    }
+    Ok(())
 }
 
 fn rename(subquery: &mut Subquery) -> Result<()> {

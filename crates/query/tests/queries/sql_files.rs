@@ -36,7 +36,7 @@ macro_rules! files {
     };
 }
 
-files! { all_years correlated definitions extremes groups in_elements joins_and_windows json_paths messages nan nulls numbers ordered_aggregates rewrites same_names search_text text_and_json time_zones unique_keys using_columns }
+files! { all_years changelog correlated definitions extremes groups in_elements joins_and_windows json_paths messages nan nulls numbers ordered_aggregates rewrites same_names search_text text_and_json time_zones unique_keys using_columns }
 
 #[test]
 fn every_file_has_a_test() {
