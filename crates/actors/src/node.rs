@@ -270,6 +270,12 @@ impl Node {
         self.all_have(watershed_cluster::TRACES_REVISION)
     }
 
+    /// Whether every node can delete the whole sessions of a person.
+    #[must_use]
+    pub fn deletes_sessions(&self) -> bool {
+        self.all_have(watershed_cluster::SESSIONS_REVISION)
+    }
+
     /// Whether every node obeys policies, and can delete single rows.
     #[must_use]
     pub fn has_policies(&self) -> bool {

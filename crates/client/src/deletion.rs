@@ -10,7 +10,7 @@ use crate::{Client, Error};
 pub enum Deletion<'a> {
     /// All rows of the tenant.
     All,
-    /// A user's rows, the rows without a user of each linked anonymous id, and the replays of their sessions.
+    /// The rows with this `person_id`, and those without any in the sessions that no other person shares.
     Person(&'a str),
     /// The rows with this `actor_id` or `anonymous_id`.
     Actor(&'a str),
@@ -20,7 +20,7 @@ pub enum Deletion<'a> {
     Persons(&'a [String]),
     /// Up to 10 000 actors.
     Actors(&'a [String]),
-    /// Up to 10 000 persons, with the rows of their traces that name no person.
+    /// Up to 10 000 persons, with the rows that name no person in the traces that no other shares.
     PersonsWithTraces(&'a [String]),
     /// The rows that a search finds in a time range.
     Matching {

@@ -24,8 +24,11 @@ pub enum DeletedRows {
         users: BTreeSet<String>,
         /// Selects rows without a user.
         anonymous_ids: BTreeSet<String>,
-        /// Selects replay events without a user.
+        /// Selects replay events without a user, unless `whole_sessions` is set.
         sessions: BTreeSet<String>,
+        /// Whether `sessions` selects as `traces` does. Releases before 0.1.5 do not set it.
+        #[serde(default)]
+        whole_sessions: bool,
         /// The values of `actor_id` that name no user.
         placeholders: Vec<String>,
         /// Selects rows without a user and without an anonymous id.
@@ -59,6 +62,7 @@ impl DeletedRows {
                 users: ids.collect(),
                 anonymous_ids: person.anonymous_ids.iter().cloned().collect(),
                 sessions: person.session_ids.iter().cloned().collect(),
+                whole_sessions: person.whole_sessions,
                 placeholders: person.placeholders.clone(),
                 traces: person.trace_ids.iter().cloned().collect(),
             },
@@ -92,6 +96,12 @@ impl DeletedRows {
         };
         keys.retain(|(_, values)| !values.is_empty());
         keys
+    }
+
+    /// Whether the sessions among the [keys](Self::keys) select rows of all types, and not only replays.
+    #[must_use]
+    pub fn has_whole_sessions(&self) -> bool {
+        matches!(self, Self::Persons { sessions, whole_sessions: true, .. } if !sessions.is_empty())
     }
 
     /// The columns that [`Self::matches`] reads.
@@ -141,15 +151,19 @@ impl DeletedRows {
                 users,
                 anonymous_ids,
                 sessions,
+                whole_sessions,
                 placeholders,
                 traces,
             } => {
                 let is_no_user = |id| Placeholders::new(placeholders).contains(id);
+                let has_no_device = || text(Column::AnonymousId).is_none_or(is_no_user);
+                let is_of_session = || match whole_sessions {
+                    true => has_no_device(),
+                    false => text(Column::EventType) == Some(EventType::Replay.as_str()),
+                };
                 let is_linked = is_in(Column::AnonymousId, anonymous_ids)
-                    || text(Column::EventType) == Some(EventType::Replay.as_str())
-                        && is_in(Column::SessionId, sessions)
-                    || is_in(Column::TraceId, traces)
-                        && text(Column::AnonymousId).is_none_or(is_no_user);
+                    || is_in(Column::SessionId, sessions) && is_of_session()
+                    || is_in(Column::TraceId, traces) && has_no_device();
                 is_in(Column::ActorId, users)
                     || is_linked && text(Column::ActorId).is_none_or(is_no_user)
             }

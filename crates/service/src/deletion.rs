@@ -3,6 +3,7 @@
 mod alert_states;
 mod jobs;
 mod matching;
+mod persons;
 mod preview;
 mod text;
 
@@ -13,7 +14,7 @@ use futures::TryStreamExt as _;
 use watershed_access::{Access, Caller, Refusal};
 use watershed_actors::{DELETION_CANCELLED, MaintenanceError};
 use watershed_query::Param;
-use watershed_schema::proto;
+use watershed_schema::{DeletedRows, TenantId, proto};
 use watershed_supervision::boxed;
 
 use crate::Service;
@@ -33,7 +34,7 @@ pub enum RowsToDelete {
     Actors(Vec<String>),
     /// Values of `person_id`.
     Persons(Vec<String>),
-    /// The same, with the rows of their traces that name no person.
+    /// The same, with the rows that name no person in the traces that no other shares.
     PersonsWithTraces(Vec<String>),
     /// The name of an import.
     Import(String),
@@ -97,6 +98,7 @@ impl Service {
         while steps.iter().all(|step| step.failed.is_empty())
             && let Some(mut filter) = Box::pin(self.next_job(caller, &mut jobs)).await?
         {
+            Box::pin(self.fit_to_releases(caller, &jobs.tenant, &mut filter)).await?;
             parts += 1;
             filter.id = match parts {
                 1 => id.clone(),
@@ -116,19 +118,43 @@ impl Service {
 
     fn check_releases(&self, jobs: &Jobs) -> Result<(), Refusal> {
         let (node, matching) = (&self.parts.node, jobs.matching.as_ref());
+        let persons = jobs.persons.as_ref();
         let is_import = jobs.last.as_ref().is_some_and(|last| last.is_import);
         let reason = if matching.is_some_and(|it| it.is_literal) && !node.has_deletion_jobs() {
             "deleting by a text needs release 0.1.4"
-        } else if jobs.after_trace.is_some() && !node.deletes_traces() {
+        } else if persons.is_some_and(|it| it.with_traces) && !node.deletes_traces() {
             "deleting the traces of a person needs release 0.1.3"
         } else if matching.is_some() && !node.has_policies() {
             "deleting by a search needs release 0.1.3"
-        } else if (is_import || !jobs.persons.is_empty()) && !node.deletes_selections() {
+        } else if (is_import || persons.is_some()) && !node.deletes_selections() {
             "deleting a person or an import needs release 0.1.2"
         } else {
             return Ok(());
         };
         Err(Refusal::Unavailable(format!("{reason} on all nodes")))
+    }
+
+    /// Release 0.1.4 takes only the replays of a session. Beside it, a job is sent in that form if it
+    /// selects the same rows, and is refused otherwise: without the person, nothing would lead to the rest.
+    async fn fit_to_releases(
+        &self,
+        caller: &Caller,
+        tenant: &TenantId,
+        job: &mut proto::PeerDeleteFilter,
+    ) -> Result<(), Refusal> {
+        let whole = DeletedRows::of(job);
+        let is_needed = whole.has_whole_sessions() && !self.parts.node.deletes_sessions();
+        let Some(person) = job.person.as_mut().filter(|_| is_needed) else {
+            return Ok(());
+        };
+        person.whole_sessions = false;
+        let replays = DeletedRows::of(job);
+        match self.differ(caller, tenant, [&whole, &replays]).await? {
+            true => Err(Refusal::Unavailable(
+                "deleting the sessions of a person needs release 0.1.5 on all nodes".to_owned(),
+            )),
+            false => Ok(()),
+        }
     }
 
     /// Ends an unfinished deletion of the caller's tenant, and reports what it had removed.

@@ -91,10 +91,15 @@ fn with_persons(events: &[Event]) -> Vec<(&Event, &String)> {
 
 fn without(events: &[Event], user: &String) -> Vec<Event> {
     let links = links(events);
-    let is_linked = |device: &String| links.iter().any(|link| (link.0, link.2) == (device, user));
+    let owner = |device: &String| {
+        links
+            .iter()
+            .find(|link| link.0 == device)
+            .map(|link| link.2)
+    };
     let goes = |event: &Event| match real(event.user.as_ref()) {
         Some(own) => own == user,
-        None => event.device.as_ref().is_some_and(is_linked),
+        None => event.device.as_ref().and_then(owner) == Some(user),
     };
     events
         .iter()

@@ -1,7 +1,10 @@
 //! A deletion takes exactly what was meant, shows that first, and is a job with an id.
 
 mod job;
+mod oracle;
+mod persons;
 mod preview;
+mod random;
 mod secrets;
 
 use serde_json::{Value, json};

@@ -76,7 +76,7 @@ async fn deleting_a_person_follows_the_links_and_spares_others() {
     assert_eq!(funnel(&node.server, "unlinked"), json!([3, 1]));
     let of_session = json!([
         {"id": "r1", "event_type": "replay", "event_name": "r", "session_id": "s1"},
-        {"id": "r2", "event_type": "replay", "event_name": "r", "session_id": "s1", "actor_id": "u2"},
+        {"id": "r2", "event_type": "replay", "event_name": "r", "session_id": "s2", "actor_id": "u2"},
         {"id": "r3", "event_type": "replay", "event_name": "r", "session_id": "s2"},
     ]);
     assert_eq!(
@@ -131,8 +131,8 @@ async fn deleting_a_person_says_what_stays_and_can_include_their_traces() {
             "a",
             json!({"attributes": {"gen_ai.input.messages": "my secret"}})
         ),
-        row("kept: user", "a", json!({"actor_id": "u0"})),
-        row("kept: visitor", "a", json!({"anonymous_id": "a9"})),
+        row("kept: user", "c", json!({"actor_id": "u0"})),
+        row("kept: visitor", "c", json!({"anonymous_id": "a9"})),
         row("kept: trace", "c", json!({})),
     ]);
     let hot_rows = json!([
@@ -163,8 +163,8 @@ async fn deleting_a_person_says_what_stays_and_can_include_their_traces() {
     };
     let counted = delete(&["--person", "u1", "--dry-run"]);
     for part in [
-        "2 rows would be",
-        "3 rows of their traces name no person and stay",
+        "3 rows would be",
+        "2 rows of their traces name no person and stay",
         "delete them too: u0",
     ] {
         assert!(counted.contains(part), "{counted}");

@@ -256,7 +256,7 @@ mod long {
 
         restart(&mut fleet, 1, &mut batches, upgrade).await;
         let version = answered(put).await;
-        assert_versions(&fleet.nodes[0], [RELEASE; 3], "0.1.4");
+        assert_versions(&fleet.nodes[0], [RELEASE; 3], "0.1.5");
         for node in &fleet.nodes {
             let stored = node
                 .client()
@@ -284,7 +284,7 @@ mod long {
         assert_contains(&node.log(), "needs Watershed 0.1.2 or later");
         node.set("data_dir", &empty);
         node.start();
-        node.logged("runs release 0.1.0, but the cluster's minimum version is 0.1.4")
+        node.logged("runs release 0.1.0, but the cluster's minimum version is 0.1.5")
             .await;
     }
 

@@ -13,6 +13,7 @@
 //! | 4 | 0.1.2 | the series and ids of metric points |
 //! | 5 | 0.1.3 | generations of the routing, more shards, balanced placement, sleeping groups, ids of actions within their target, deletion of traces, policies, usage, deletion by a search |
 //! | 6 | 0.1.4 | deletions as jobs, the operator's policy of a tenant, ids of meters, sampling by trace states, `template:` in rules, joined forwards, deferred heads |
+//! | 7 | 0.1.5 | deletion of whole sessions |
 
 use std::io;
 
@@ -21,7 +22,7 @@ use watershed_schema::proto::MinimumVersion;
 /// This release.
 pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 /// The revision of this release.
-pub const CONTROL_REVISION: u32 = 6;
+pub const CONTROL_REVISION: u32 = 7;
 /// The minimum that objects need.
 pub const OBJECTS_REVISION: u32 = 2;
 /// The minimum that numbered event ids need: older replicas give them another identity.
@@ -56,6 +57,8 @@ pub const DELETION_JOBS_REVISION: u32 = 6;
 pub const FORWARDS_REVISION: u32 = 6;
 /// The minimum that deferred heads in a shard's file need: a node that went back would overlook their events.
 pub const HEADS_REVISION: u32 = 6;
+/// The minimum that deleting the sessions of a person needs: an older committer would take only their replays.
+pub const SESSIONS_REVISION: u32 = 7;
 
 /// The minimum of a cluster whose oldest node has this revision; `None` before release 0.1.2.
 #[must_use]
@@ -64,7 +67,8 @@ pub fn minimum_for(revision: u32) -> Option<MinimumVersion> {
         ..SERIES_REVISION => return None,
         SERIES_REVISION => (revision, "0.1.2"),
         POLICIES_REVISION => (revision, "0.1.3"),
-        CONTROL_REVISION.. => (CONTROL_REVISION, "0.1.4"),
+        DELETION_JOBS_REVISION => (revision, "0.1.4"),
+        CONTROL_REVISION.. => (CONTROL_REVISION, "0.1.5"),
     };
     let version = version.to_owned();
     Some(MinimumVersion { revision, version })

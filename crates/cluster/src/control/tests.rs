@@ -275,7 +275,7 @@ fn minimum_waits_for_all_members_and_never_decreases() {
     for name in ["b", "new"] {
         let refusal = applied(&mut control, join_released(name)).unwrap_err();
         let message = refusal.to_string();
-        assert!(message.contains("runs release 0.1.0, but the cluster's minimum version is 0.1.4"));
+        assert!(message.contains("runs release 0.1.0, but the cluster's minimum version is 0.1.5"));
     }
     assert_eq!(
         view.borrow().minimum,

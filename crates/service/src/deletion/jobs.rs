@@ -2,33 +2,24 @@
 
 use std::collections::BTreeSet;
 
-use arrow::array::AsArray as _;
 use watershed_access::{Access, Caller, Refusal};
 use watershed_schema::TenantId;
-use watershed_schema::proto::{PeerDeleteFilter, PeerPerson};
-use watershed_schema::sql::literal;
+use watershed_schema::proto::PeerDeleteFilter;
 
 use super::RowsToDelete;
 use super::matching::Matching;
+use super::persons::Persons;
 use crate::Service;
 
 /// The most actors or persons of one deletion.
 const SUBJECTS_MAX: usize = 10_000;
-/// The most anonymous ids, sessions and traces, each, of one job. More take several jobs.
-const PAGE_IDS_MAX: usize = 200_000;
-const PAGE_BYTES_MAX: usize = 16 << 20;
 
 /// The jobs of a deletion that are left. A public key can link any number of ids to a
 /// person, so those that do not fit into one job are deleted before the person's own rows and links.
 pub(super) struct Jobs {
     pub(super) tenant: TenantId,
     pub(super) last: Option<PeerDeleteFilter>,
-    /// For persons: their ids, and the last trace, session and anonymous id that a job has had.
-    pub(super) persons: Vec<String>,
-    /// `None` if their traces stay.
-    pub(super) after_trace: Option<String>,
-    after_session: String,
-    after_device: String,
+    pub(super) persons: Option<Persons>,
     pub(super) matching: Option<Matching>,
 }
 
@@ -69,15 +60,12 @@ impl Service {
         Ok(Jobs {
             tenant,
             last: Some(last),
-            persons,
-            after_trace: has_traces.then(String::new),
-            after_session: String::new(),
-            after_device: String::new(),
+            persons: (!persons.is_empty()).then(|| Persons::new(persons, has_traces)),
             matching,
         })
     }
 
-    /// For persons, a job has their sessions and the anonymous ids that were ever linked to them.
+    /// For persons, a job has their anonymous ids, sessions and traces.
     pub(super) async fn next_job(
         &self,
         caller: &Caller,
@@ -90,50 +78,12 @@ impl Service {
             jobs.last.take_if(|_| matching.is_done());
             return Ok(job);
         }
-        let Some(last) = jobs.last.as_ref().filter(|_| !jobs.persons.is_empty()) else {
+        let Some(persons) = jobs.persons.as_mut().filter(|_| jobs.last.is_some()) else {
             return Ok(jobs.last.take());
         };
-        let (tenant, list) = (last.tenant.clone(), parameters(1, jobs.persons.len()));
-        // Files without the column are not read.
-        let of_persons = |column: &str| {
-            format!(
-                "SELECT {column} AS id FROM events WHERE {column} IS NOT NULL AND person_id IN ({list})"
-            )
-        };
-        let linked = format!(
-            "{} UNION ALL {}",
-            of_persons("anonymous_id"),
-            previous_ids_of(&list)
-        );
-        let mut person = PeerPerson {
-            placeholders: self.engine.placeholders().ids().to_vec(),
-            ..PeerPerson::default()
-        };
-        // Traces are also found through sessions, and both through the rows of anonymous ids.
-        let (sessions, mut has_more) = (of_persons("session_id"), false);
-        for (select, ids, after) in [
-            (
-                self.traces_of(&list),
-                &mut person.trace_ids,
-                jobs.after_trace.as_mut(),
-            ),
-            (
-                sessions,
-                &mut person.session_ids,
-                Some(&mut jobs.after_session),
-            ),
-            (
-                linked,
-                &mut person.anonymous_ids,
-                Some(&mut jobs.after_device),
-            ),
-        ] {
-            if !has_more && let Some(after) = after {
-                (*ids, has_more) = self.page(caller, &select, &jobs.persons, after).await?;
-            }
-        }
+        let (person, has_more) = self.next_ids(caller, persons).await?;
         let part = || PeerDeleteFilter {
-            tenant,
+            tenant: jobs.tenant.as_str().to_owned(),
             // No row has this user.
             actor: uuid::Uuid::new_v4().to_string(),
             ..PeerDeleteFilter::default()
@@ -143,71 +93,6 @@ impl Service {
             ..jobs.last.take_if(|_| !has_more).unwrap_or_else(part)
         }))
     }
-
-    /// The next ids of a statement, in order, and whether there are more.
-    async fn page(
-        &self,
-        caller: &Caller,
-        select: &str,
-        persons: &[String],
-        after: &mut String,
-    ) -> Result<(Vec<String>, bool), Refusal> {
-        let sql = format!(
-            "SELECT DISTINCT id FROM ({select}) WHERE id > $1 ORDER BY id LIMIT {}",
-            PAGE_IDS_MAX + 1
-        );
-        let params = [&*after]
-            .into_iter()
-            .chain(persons)
-            .map(String::as_str)
-            .collect();
-        let (mut ids, mut bytes, mut has_more) = (Vec::new(), 0, false);
-        self.each_batch(caller, sql, params, |batch| {
-            for id in batch.column(0).as_string::<i32>().iter().flatten() {
-                has_more |= ids.len() == PAGE_IDS_MAX || bytes > PAGE_BYTES_MAX;
-                bytes += id.len();
-                ids.extend((!has_more).then(|| id.to_owned()));
-            }
-        })
-        .await?;
-        if let Some(last) = ids.last() {
-            after.clone_from(last);
-        }
-        ids.retain(|id| !self.engine.placeholders().contains(id));
-        Ok((ids, has_more))
-    }
-
-    /// The traces that have a row of these persons, or a row without a person in one of their sessions.
-    pub(super) fn traces_of(&self, persons: &str) -> String {
-        let [trace, session] = ["trace_id", "session_id"].map(|column| self.is_real(column));
-        format!(
-            "SELECT trace_id AS id FROM events WHERE {trace} AND person_id IN ({persons}) \
-             UNION ALL SELECT trace_id FROM events WHERE {trace} AND person_id IS NULL AND session_id IN \
-             (SELECT session_id FROM events WHERE {session} AND person_id IN ({persons}))"
-        )
-    }
-
-    /// The condition that a column has an id that is no placeholder.
-    fn is_real(&self, column: &str) -> String {
-        let ids = self.engine.placeholders().ids().iter();
-        let ids = String::from_iter(ids.map(|id| format!(", {}", literal(&id.to_lowercase()))));
-        let bare = format!("btrim({column}, '\"'' ')");
-        format!(
-            "{column} IS NOT NULL AND btrim({bare}, '0-') <> '' AND lower({bare}) NOT IN (''{ids})"
-        )
-    }
-}
-
-pub(super) fn previous_ids_of(users: &str) -> String {
-    format!(
-        "SELECT json_get(data, 'previousId') FROM events \
-         WHERE event_type = 'track' AND event_name = 'alias' AND actor_id IN ({users})"
-    )
-}
-
-/// `$3, $4` for two parameters after two others.
-pub(super) fn parameters(before: usize, count: usize) -> String {
-    Vec::from_iter((before + 1..=before + count).map(|at| format!("${at}"))).join(", ")
 }
 
 /// The distinct ids in order. No id, or an empty one, would select all rows.

@@ -1,18 +1,18 @@
 //! The preview of a deletion, from the same jobs and the same tests of rows.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use arrow::array::AsArray as _;
-use arrow::datatypes::Int64Type;
 use watershed_access::{Caller, Refusal};
 use watershed_reports::time;
-use watershed_schema::proto::{self, DeletionPreview, Loss, PeerDeleteFilter};
+use watershed_schema::proto::{self, DeletionPreview, Loss, PeerDeleteFilter, PersonRows};
 use watershed_schema::{Column, DeletedRows, Row, TenantId, Value};
 use watershed_supervision::boxed;
 
 use super::RowsToDelete;
-use super::jobs::{Jobs, parameters, previous_ids_of};
 use super::matching::Matching;
+use super::persons::{Persons, parameters, previous_ids_of};
 use super::text::{self, Text};
 use crate::Service;
 use crate::loss::{self, Candidates, Texts};
@@ -21,8 +21,12 @@ const COUNT_ATTEMPTS: usize = 3;
 /// The most ids that a statement names, and their bytes.
 const IDS_MAX: usize = 20_000;
 const ID_BYTES_MAX: usize = 2 << 20;
-/// The rows that are read to find the columns in which the text of a search stays.
-const ROWS_LEFT_MAX: usize = 10_000;
+/// The rows that are read to find the columns that have a text.
+const TEXT_ROWS_MAX: u64 = 10_000;
+const PERSONS_MAX: usize = 20;
+/// The rows of further persons are only in the totals.
+const COUNTED_PERSONS_MAX: usize = 20_000;
+const PERSON: &str = "person_id";
 const TIER: &str = "_tier";
 /// The columns in which a listed person or actor is found.
 const IDS: [Column; 2] = [Column::ActorId, Column::AnonymousId];
@@ -33,6 +37,8 @@ struct Found {
     loss: Loss,
     lake_rows: u64,
     dead_letter_rows: u64,
+    /// The rows of `loss` by `person_id`, if ids of persons or actors select them.
+    persons: BTreeMap<String, u64>,
 }
 
 impl Service {
@@ -53,8 +59,10 @@ impl Service {
         let (mut jobs, mut preview) = (self.jobs(caller, rows)?, DeletionPreview::default());
         let (tenant, mut parts) = (self.reader(caller).await?, Vec::new());
         if let Some(matching) = &jobs.matching {
-            parts.push(Box::pin(self.found_matching(caller, &tenant, matching)).await?);
-            preview.text_left = Box::pin(self.text_left(caller, matching)).await?;
+            let found = Box::pin(self.found_matching(caller, &tenant, matching)).await?;
+            let rows = found.loss.rows;
+            Box::pin(self.add_columns(caller, matching, rows, &mut preview)).await?;
+            parts.push(found);
             preview.needs_confirmation = matching.doubt.unwrap_or_default().to_owned();
         } else {
             while let Some(job) = Box::pin(self.next_job(caller, &mut jobs)).await? {
@@ -62,21 +70,27 @@ impl Service {
             }
         }
         let (mut counts, mut loss) = (proto::CountRowsToDeleteResponse::default(), Loss::default());
+        let mut by_person = BTreeMap::<_, u64>::new();
         for found in parts {
             counts.lake_rows += found.lake_rows;
             counts.hot_rows += found.loss.rows - found.lake_rows;
             counts.dead_letter_rows += found.dead_letter_rows;
             loss::add(&mut loss, found.loss);
+            for (person, rows) in found.persons {
+                *by_person.entry(person).or_default() += rows;
+            }
         }
-        if !jobs.persons.is_empty() {
-            Box::pin(self.count_what_stays(caller, &jobs, &mut counts)).await?;
+        let by_person = by_person.into_iter();
+        preview.persons =
+            Vec::from_iter(by_person.map(|(person, rows)| PersonRows { person, rows }));
+        preview.persons.sort_by_key(|one| Reverse(one.rows));
+        preview.persons.truncate(PERSONS_MAX);
+        (preview.counts, preview.loss) = (Some(counts), Some(loss));
+        preview.unmatched_ids = unmatched.into_iter().collect();
+        if let Some(persons) = jobs.persons {
+            Box::pin(self.add_what_stays(caller, persons, &mut preview)).await?;
         }
-        Ok(DeletionPreview {
-            counts: Some(counts),
-            loss: Some(loss),
-            unmatched_ids: unmatched.into_iter().collect(),
-            ..preview
-        })
+        Ok(preview)
     }
 
     /// The counts of that preview.
@@ -90,35 +104,37 @@ impl Service {
         Ok(preview.counts.unwrap_or_default())
     }
 
-    async fn count_what_stays(
+    async fn add_what_stays(
         &self,
         caller: &Caller,
-        jobs: &Jobs,
-        total: &mut proto::CountRowsToDeleteResponse,
+        mut persons: Persons,
+        preview: &mut DeletionPreview,
     ) -> Result<(), Refusal> {
-        let list = parameters(0, jobs.persons.len());
-        let params = || jobs.persons.iter().map(String::as_str).collect();
-        if jobs.after_trace.is_none() {
-            let sql = format!(
-                "SELECT count(*) FROM events WHERE person_id IS NULL AND event_type <> 'replay' AND trace_id IN ({})",
-                self.traces_of(&list)
-            );
-            self.each_batch(caller, sql, params(), |batch| {
-                let counts = batch.column(0).as_primitive::<Int64Type>().values().iter();
-                total.trace_rows_left += counts.map(|count| count.unsigned_abs()).sum::<u64>();
-            })
-            .await?;
+        let total = preview.counts.get_or_insert_default();
+        if !persons.with_traces {
+            self.count_traces(caller, &mut persons).await?;
+            total.trace_rows_left = persons.trace_rows;
         }
+        let list = parameters(0, persons.ids.len());
+        let params = persons.ids.iter().map(String::as_str).collect();
         let sql = format!(
             "SELECT DISTINCT actor_id FROM events WHERE actor_id IS NOT NULL AND actor_id NOT IN ({list}) \
              AND person_id = actor_id AND actor_id IN ({}) ORDER BY 1 LIMIT 20",
             previous_ids_of(&list)
         );
-        self.each_batch(caller, sql, params(), |batch| {
+        self.each_batch(caller, sql, params, |batch| {
             let users = batch.column(0).as_string::<i32>().iter().flatten();
             total.users_left.extend(users.map(str::to_owned));
         })
-        .await
+        .await?;
+        if !preview.unmatched_ids.is_empty() {
+            let mut linked = self.owners(caller, &preview.unmatched_ids).await?;
+            linked.retain(|_, owner| !persons.has(owner));
+            preview.unmatched_ids.retain(|id| !linked.contains_key(id));
+            preview.linked_ids = linked;
+        }
+        preview.shared = persons.into_shared();
+        Ok(())
     }
 
     async fn found_matching(
@@ -141,38 +157,71 @@ impl Service {
             loss,
             lake_rows,
             dead_letter_rows: self.matches_in_dead_letters(tenant, matching).await?.len() as u64,
+            ..Found::default()
         })
     }
 
-    /// The columns that have the text of a search in rows that it leaves, from its start on.
-    async fn text_left(
+    /// Adds the columns that have a text in its `rows`, or the text of a search in rows that it leaves,
+    /// from its start on.
+    async fn add_columns(
         &self,
         caller: &Caller,
         matching: &Matching,
-    ) -> Result<BTreeMap<String, u64>, Refusal> {
-        let mut left = BTreeMap::new();
-        let (Some(text), Some(from_us), false) =
-            (&matching.text, matching.range[0], matching.is_literal)
-        else {
-            return Ok(left);
+        rows: u64,
+        preview: &mut DeletionPreview,
+    ) -> Result<(), Refusal> {
+        let Some(text) = &matching.text else {
+            return Ok(());
+        };
+        let selected = &matching.condition;
+        let (columns, condition, limit) = match matching.range[0] {
+            // A scan ends at its limit, so that is no more than the rows that it can find.
+            _ if matching.is_literal => (&mut preview.text_found, selected.clone(), rows),
+            Some(from_us) => {
+                let (from, has_text) = (time(from_us), text.condition());
+                let stays =
+                    format!("timestamp >= '{from}' AND {has_text} AND ({selected}) IS NOT TRUE");
+                (&mut preview.text_left, stays, TEXT_ROWS_MAX)
+            }
+            None => return Ok(()),
         };
         let sql = format!(
-            "SELECT {} FROM events WHERE timestamp >= '{}' AND {} AND ({}) IS NOT TRUE LIMIT {ROWS_LEFT_MAX}",
+            "SELECT {} FROM events WHERE {condition} LIMIT {}",
             Vec::from_iter(text::columns().map(text::as_text)).join(", "),
-            time(from_us),
-            text.condition(),
-            matching.condition,
+            limit.min(TEXT_ROWS_MAX),
         );
         self.each_batch(caller, sql, Vec::new(), |batch| {
             for (column, values) in text::columns().zip(batch.columns()) {
                 let values = (0..values.len()).filter_map(|row| loss::text_at(values, row));
                 for _ in values.filter(|value| text.is_in(value.as_bytes())) {
-                    *left.entry(column.name().to_owned()).or_default() += 1;
+                    *columns.entry(column.name().to_owned()).or_default() += 1;
                 }
             }
         })
-        .await?;
-        Ok(left)
+        .await
+    }
+
+    /// Whether two selections of the same ids differ in a stored row or in a dead letter.
+    pub(super) async fn differ(
+        &self,
+        caller: &Caller,
+        tenant: &TenantId,
+        [one, other]: [&DeletedRows; 2],
+    ) -> Result<bool, Refusal> {
+        let mut in_dead_letter = |position: u64, row: &Row<'_>| {
+            one.matches_row(position, row) != other.matches_row(position, row)
+        };
+        let found = self
+            .parts
+            .node
+            .find_in_dead_letters(tenant, &mut in_dead_letter);
+        let found = found.await.map_err(Refusal::unavailable)?;
+        let test = |row: Texts<'_>| is_selected(one, row) != is_selected(other, row);
+        let none = &mut BTreeSet::new();
+        let stored = self
+            .found_by_query(caller, tenant, one, &test, none)
+            .await?;
+        Ok(stored.loss.rows > 0 || !found.is_empty())
     }
 
     /// The rows of a job. The ids that they have are removed from `unmatched`.
@@ -184,10 +233,11 @@ impl Service {
         unmatched: &mut BTreeSet<String>,
     ) -> Result<Found, Refusal> {
         let rows = DeletedRows::of(job);
+        let test = |row: Texts<'_>| is_selected(&rows, row);
         for _ in 0..COUNT_ATTEMPTS {
             let before = self.in_dead_letters(tenant, &rows, unmatched).await?;
             let found = self
-                .found_by_query(caller, tenant, &rows, unmatched)
+                .found_by_query(caller, tenant, &rows, &test, unmatched)
                 .await?;
             // Rows that moved into or out of a dead letter meanwhile were counted twice or not at all.
             if self.in_dead_letters(tenant, &rows, unmatched).await? == before {
@@ -209,23 +259,24 @@ impl Service {
         unmatched: &mut BTreeSet<String>,
     ) -> Result<u64, Refusal> {
         let mut matches = |position: u64, row: &Row<'_>| {
-            let is_selected = rows.matches_row(position, row);
+            let is_found = rows.matches_row(position, row);
             let ids = IDS.map(|column| row.get(column).ok().flatten().and_then(Value::as_str));
-            for id in ids.into_iter().flatten().filter(|_| is_selected) {
+            for id in ids.into_iter().flatten().filter(|_| is_found) {
                 unmatched.remove(id);
             }
-            is_selected
+            is_found
         };
         let found = self.parts.node.find_in_dead_letters(tenant, &mut matches);
         Ok(found.await.map_err(Refusal::unavailable)?.len() as u64)
     }
 
-    /// A query finds the candidates with the columns that decide, and the selection decides.
+    /// A query finds the candidates of a selection with the columns that decide, and the test decides.
     async fn found_by_query(
         &self,
         caller: &Caller,
         tenant: &TenantId,
         rows: &DeletedRows,
+        test: &(dyn Fn(Texts<'_>) -> bool + Sync),
         unmatched: &mut BTreeSet<String>,
     ) -> Result<Found, Refusal> {
         let (mut any, mut params) = (Vec::new(), Vec::new());
@@ -246,29 +297,39 @@ impl Service {
             any.join(" OR ")
         };
         let names = rows.columns().iter().copied().map(Column::name);
-        let columns = Vec::from_iter(names.chain([TIER]));
+        let person = rows.columns().contains(&Column::ActorId).then_some(PERSON);
+        let columns = Vec::from_iter(names.chain([TIER]).chain(person));
         let candidates = Candidates {
             condition: &condition,
             params: &params,
             columns: &columns,
             secret: None,
         };
-        let test = |row: Texts<'_>| rows.matches(|column| row.get(column.name()));
-        let mut lake_rows = 0;
+        let (mut lake_rows, mut persons) = (0, BTreeMap::<String, u64>::new());
         let mut count = |row: Texts<'_>, rows: u64| {
             lake_rows += in_lake(row, rows);
+            if let Some(id) = person.map(|column| row.get(column).unwrap_or_default())
+                && (persons.len() < COUNTED_PERSONS_MAX || persons.contains_key(id))
+            {
+                *persons.entry(id.to_owned()).or_default() += rows;
+            }
             for id in IDS.into_iter().filter_map(|column| row.get(column.name())) {
                 unmatched.remove(id);
             }
         };
         let patient = self.patient();
-        let loss = patient.loss_among(caller, tenant, &candidates, Some(&test), &mut count);
+        let loss = patient.loss_among(caller, tenant, &candidates, Some(test), &mut count);
         Ok(Found {
             loss: loss.await?,
             lake_rows,
             dead_letter_rows: 0,
+            persons,
         })
     }
+}
+
+fn is_selected(rows: &DeletedRows, row: Texts<'_>) -> bool {
+    rows.matches(|column| row.get(column.name()))
 }
 
 fn in_lake(row: Texts<'_>, rows: u64) -> u64 {

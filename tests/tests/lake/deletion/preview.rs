@@ -1,139 +1,14 @@
 //! The preview of a deletion, and the searches that need a confirmation.
 
-use std::collections::BTreeMap;
-
 use serde_json::{Value, json};
-use watershed_client::{Client, Deletion};
-use watershed_test_support::{assert_contains, seed};
-use watershed_tests::{number, texts};
+use watershed_client::Deletion;
+use watershed_test_support::assert_contains;
+use watershed_tests::number;
 
 use super::{delete, ids, line, removed, send};
 use crate::lake::people::People;
 
-const ALL_TIME: [i64; 2] = [0, 4_000_000_000_000_000];
-
-fn random_event(random: &mut fastrand::Rng, id: &str) -> Value {
-    let mut pick = |values: &[&str]| random.choice(values).map(|value| (*value).to_owned());
-    let mut or_none = |values: &[&str]| pick(values).filter(|value| !value.is_empty());
-    json!({
-        "id": id, "event_name": id,
-        "event_type": or_none(&["log", "trace", "track", "replay"]),
-        "service_name": or_none(&["", "shop", "mail"]),
-        "outcome": or_none(&["", "", "error"]),
-        "actor_id": or_none(&["", "", "", "null", "u0", "u1", "u2", "u3"]),
-        "anonymous_id": or_none(&["", "", "", "", "undefined", "a0", "a1", "a2", "a3"]),
-        "session_id": or_none(&["", "", "undefined", "s0", "s1", "s2", "s3"]),
-        "trace_id": or_none(&["", "1", "2", "3", "4", "5", "6"]).map(|digit| digit.repeat(32)),
-        "attributes": { "note": or_none(&["k0", "k1", "k2", "k3", "K1"]) },
-    })
-}
-
-/// The type, the service and whether it is an error, of each row by its name.
-async fn rows(client: &Client) -> BTreeMap<String, String> {
-    let sql =
-        "SELECT concat(event_name, ' ', event_type, ' ', service_name, ' ', is_error) FROM events";
-    let split = |row: &String| {
-        row.split_once(' ')
-            .map(|(a, b)| (a.to_owned(), b.to_owned()))
-    };
-    texts(client, sql).await.iter().filter_map(split).collect()
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn preview_names_exactly_the_rows_that_then_go() {
-    let (node, mut random) = (
-        People::start(&["flush_interval=1h"]),
-        fastrand::Rng::with_seed(seed(72)),
-    );
-    let (client, other) = (node.client("default").await, node.client("other").await);
-    let (mut sent, mut total) = (Vec::new(), 0);
-    for round in 0..7 {
-        let events =
-            Vec::from_iter((0..30).map(|n| random_event(&mut random, &format!("e{round}.{n}"))));
-        for tenant in [&client, &other] {
-            send(tenant, events.clone()).await;
-        }
-        sent.extend(events);
-        let n = random.u8(0..4);
-        let listed = [
-            format!("{}{n}", random.choice(["u", "u", "a"]).unwrap()),
-            "absent".to_owned(),
-        ];
-        let (search, text) = (format!("service:shop OR session_id:s{n}"), format!("k{n}"));
-        let [from_us, to_us] = ALL_TIME;
-        let deletion = match round {
-            0 => Deletion::Actors(&listed),
-            1 => Deletion::Persons(&listed),
-            2 => Deletion::PersonsWithTraces(&listed),
-            3 => Deletion::Matching {
-                search: &search,
-                from_us,
-                to_us,
-            },
-            4 => Deletion::Text {
-                text: &text,
-                from_us: None,
-                to_us: None,
-            },
-            5 => Deletion::Person(&listed[0]),
-            _ => Deletion::All,
-        };
-        let (mut gone, preview) = (
-            rows(&client).await,
-            client.preview_deletion(deletion).await.unwrap(),
-        );
-        let reported = removed(&client.delete(deletion).await.unwrap());
-        let left = rows(&client).await;
-        gone.retain(|name, _| !left.contains_key(name));
-
-        let (loss, counts) = (preview.loss.unwrap(), preview.counts.unwrap());
-        let mut named = Vec::new();
-        for group in &loss.groups {
-            let kind = |row| {
-                format!(
-                    "{} {} {}",
-                    group.event_type,
-                    group.service,
-                    row < group.errors
-                )
-            };
-            named.extend((0..group.rows).map(kind));
-        }
-        let mut actual = Vec::from_iter(gone.values().cloned());
-        named.sort();
-        actual.sort();
-        assert_eq!(named, actual, "{deletion:?}");
-        let errors = actual.iter().filter(|kind| kind.ends_with("true")).count();
-        let totals = [loss.rows, counts.hot_rows + counts.lake_rows, reported];
-        assert_eq!(
-            (totals, loss.errors),
-            ([gone.len() as u64; 3], errors as u64),
-            "{deletion:?}"
-        );
-        assert_eq!(loss.examples.is_empty(), gone.is_empty());
-        for example in &loss.examples {
-            let kind = format!(
-                "{} {} {}",
-                example.event_type, example.service, example.is_error
-            );
-            assert_eq!(gone.get(&example.text), Some(&kind), "{deletion:?}");
-        }
-        let unmatched = &preview.unmatched_ids;
-        assert_eq!(unmatched.contains(&listed[1]), round < 3);
-        assert!(!unmatched.contains(&listed[0]) || gone.is_empty());
-
-        // A retry of all events brings back the deleted ones, and doubles no other.
-        assert_eq!(
-            send(&client, sent.clone()).await,
-            gone.len() as u64,
-            "{deletion:?}"
-        );
-        total += gone.len();
-    }
-    assert!(total > sent.len() + 30, "{total}");
-    assert_eq!(ids(&other).await.len(), sent.len());
-    assert_eq!(send(&other, sent).await, 0);
-}
+pub(super) const ALL_TIME: [i64; 2] = [0, 4_000_000_000_000_000];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn search_that_selects_nearly_everything_needs_a_yes() {

@@ -23,6 +23,18 @@ fn text(text: &str) -> Deletion<'_> {
     }
 }
 
+/// All that `lake delete --text -` prints for this input.
+fn delete_piped(server: &Server, flags: &[&str], input: &str) -> String {
+    let mut command = Command::new(binary());
+    command.args(["lake", "delete", "--tenant=default", "--text", "-"]);
+    command.args(flags).env("WATERSHED_ENDPOINT", &server.grpc);
+    command.stdin(Stdio::piped());
+    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.spawn().expect("it starts");
+    write!(child.stdin.take().expect("a pipe"), "{input}").expect("it reads");
+    format!("{:?}", child.wait_with_output().expect("it ends"))
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn search_names_where_its_text_stays_and_text_takes_all_without_a_record() {
     let dir = tempfile::tempdir().unwrap();
@@ -89,18 +101,8 @@ async fn search_names_where_its_text_stays_and_text_takes_all_without_a_record()
     assert_contains(&refused.unwrap_err().to_string(), SECRET);
     client.delete(text(&SECRET.repeat(400))).await.unwrap_err();
 
-    let mut command = Command::new(binary());
-    command.args(["lake", "delete", "--tenant=default", &key, "--text", "-"]);
-    command.env("WATERSHED_ENDPOINT", &server.grpc);
-    let mut child = (command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped()))
-    .spawn()
-    .unwrap();
     // As from a file that was saved on Windows.
-    write!(child.stdin.take().unwrap(), "\u{feff}{SECRET}\r\n\r\n").unwrap();
-    let printed = format!("{:?}", child.wait_with_output().unwrap());
+    let printed = delete_piped(&server, &[&key], &format!("\u{feff}{SECRET}\r\n\r\n"));
     assert!(
         printed.contains("5 rows removed") && printed.contains("log: ***"),
         "{printed}"
@@ -185,6 +187,41 @@ async fn text_is_found_in_every_column_and_in_its_encodings() {
     assert_eq!(removed(&client.delete(text(secret)).await.unwrap()), 6);
     client.delete(text("sk4f9")).await.unwrap();
     assert_eq!(ids(&client).await, ["kept0", "kept1", "kept2", "kept3"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn preview_of_a_text_counts_its_columns() {
+    let node = People::start(&[]);
+    let spans = (0..4).map(|n| json!({ "trace_id": format!("482913{n:026}") }));
+    let others = ["code 482913", "code 482914"].map(|text| json!({ "log_message": text }));
+    let events = spans.chain(others).zip(0..);
+    let events = Vec::from_iter(events.map(|(more, n)| line(&format!("e{n}"), &more)));
+    send(&node.client("default").await, events).await;
+    let of_other = line("e", &json!({ "db_statement": "482913" }));
+    send(&node.client("other").await, [of_other]).await;
+    // A generated id has these digits with a chance of less than one in 100 000.
+    let (_, printed) = delete(&node.server, &["--dry-run", "--text=482913"]);
+    assert_contains(&printed, "5 rows would be deleted");
+    assert_contains(
+        &printed,
+        "the text is in these columns: log_message (1), trace_id (4)\n",
+    );
+    let (_, printed) = delete(&node.server, &["--dry-run", "--text=absent"]);
+    assert!(printed.starts_with("0 rows would be"), "{printed}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn line_break_in_a_piped_text_is_mentioned() {
+    let node = People::start(&[]);
+    let client = node.client("default").await;
+    let leaks = ["sk_one", "sk_two"].map(|id| line(id, &json!({})));
+    send(&client, leaks).await;
+    let printed = delete_piped(&node.server, &[], "sk_one\nsk_two\n");
+    assert_contains(&printed, "the text has a line break");
+    assert_eq!(ids(&client).await.len(), 2);
+    let printed = delete_piped(&node.server, &[], "sk_one\n");
+    assert!(!printed.contains("line break"), "{printed}");
+    assert_eq!(ids(&client).await, ["sk_two"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -118,7 +118,7 @@ fn by_actor(rows: &PeerDeleteFilter) -> Vec<Erasure> {
     let has_traces = keys.iter().any(|(column, _)| *column == Column::TraceId);
     keys.retain(|(column, _)| matches!(column, Column::ActorId | Column::AnonymousId));
     let actors = BTreeSet::from_iter(keys.iter().flat_map(|(_, ids)| *ids));
-    if has_traces || !(1..=ACTORS_MAX).contains(&actors.len()) {
+    if has_traces || selection.has_whole_sessions() || !(1..=ACTORS_MAX).contains(&actors.len()) {
         return vec![erasure(None)];
     }
     actors.into_iter().map(Some).map(erasure).collect()

@@ -1,5 +1,7 @@
 //! `watershed lake delete` and `watershed lake deletions`.
 
+mod preview;
+
 use std::convert::Infallible;
 use std::io::IsTerminal as _;
 use std::path::{Path, PathBuf};
@@ -13,10 +15,9 @@ use crate::commands::dashboards::read_document;
 use crate::out::{self, Failure};
 use crate::time::Time;
 use crate::{Target, loss, progress, text};
+use preview::show;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
-/// The ids without rows that the preview of a deletion names. A dry run names all.
-const UNMATCHED_MAX: usize = 20;
 
 #[derive(Args)]
 #[group(id = "deletion")]
@@ -42,7 +43,7 @@ pub(super) struct Flags {
 #[derive(Args)]
 #[group(multiple = false)]
 struct Rows {
-    /// A user with their anonymous events and replays, or an anonymous id that is not linked. Can be repeated.
+    /// A user with their anonymous events and sessions, or an anonymous id that is not linked. Can be repeated.
     #[arg(long, value_name = "ID")]
     person: Vec<String>,
     /// The rows with this `actor_id` or `anonymous_id`, without following links. Can be repeated.
@@ -141,6 +142,11 @@ pub(super) async fn run(flags: Flags) -> Result<Vec<UpkeepStep>, Failure> {
     };
     if secret.as_ref().is_some_and(|text| text.trim() != text) {
         out::print_note("the text begins or ends with white space, which rows must have too");
+    }
+    if (secret.as_ref()).is_some_and(|text| text.contains(['\r', '\n'])) {
+        out::print_note(
+            "the text has a line break, which rows must have too; delete several texts one at a time",
+        );
     }
     let [from_us, to_us] = range.resolve_us().map_err(Failure::Usage)?;
     let (flag, deletion) = match (&persons[..], &actors[..], &rows.import) {
@@ -249,62 +255,6 @@ async fn preview(client: &Client, deletion: Deletion<'_>) -> Result<DeletionPrev
         }),
         preview => preview,
     }
-}
-
-/// Only the total of a dry run is data.
-fn show(preview: &DeletionPreview, is_dry_run: bool) -> std::io::Result<()> {
-    let counts = preview.counts.clone().unwrap_or_default();
-    let (lake, hot, dead) = (counts.lake_rows, counts.hot_rows, counts.dead_letter_rows);
-    let total = format!(
-        "{} rows would be deleted: {lake} in the lake, {hot} in the hot tier, {dead} in dead letters",
-        lake + hot + dead
-    );
-    match is_dry_run {
-        true => out::data(&format!("{total}\n"))?,
-        false => out::print_note(&total),
-    }
-    let details = preview.loss.as_ref().map(loss::describe);
-    details
-        .unwrap_or_default()
-        .lines()
-        .for_each(out::print_note);
-    let ids = &preview.unmatched_ids;
-    if !ids.is_empty() {
-        let shown = if is_dry_run { ids.len() } else { UNMATCHED_MAX };
-        // The escapes show what looks equal, such as a character with a combining mark.
-        let names = Vec::from_iter(ids.iter().take(shown).map(|id| format!("{id:?}")));
-        out::print_note(&format!(
-            "no row has {} of the ids: {}{}",
-            ids.len(),
-            names.join(", "),
-            if ids.len() > shown { ", …" } else { "" }
-        ));
-    }
-    if !preview.text_left.is_empty() {
-        let columns = preview.text_left.iter();
-        let columns = Vec::from_iter(columns.map(|(name, rows)| format!("{name} ({rows})")));
-        out::print_note(&format!(
-            "the text stays in rows that the search does not select, in these columns: {}; --text deletes every row that has it",
-            text::plain(&columns.join(", "))
-        ));
-    }
-    if is_dry_run && !preview.needs_confirmation.is_empty() {
-        let doubt = &preview.needs_confirmation;
-        out::print_note(&format!("the search needs --yes: {doubt}"));
-    }
-    if counts.trace_rows_left > 0 {
-        out::print_note(&format!(
-            "{} rows of their traces name no person and stay; --traces deletes them too, but only together with the person",
-            counts.trace_rows_left
-        ));
-    }
-    if !counts.users_left.is_empty() {
-        out::print_note(&format!(
-            "an alias names other users, whose rows stay unless you delete them too: {}",
-            text::plain(&counts.users_left.join(", "))
-        ));
-    }
-    Ok(())
 }
 
 /// Shows the tenant's running deletion, which is this one or one that it waits for.

@@ -292,10 +292,11 @@ fn keys_in<'a>(
     file: &FileStatistics,
     rows: &'a DeletedRows,
 ) -> Vec<(Column, &'a BTreeSet<String>)> {
-    let has_replays = file.may_contain(Column::EventType, EventType::Replay.as_str());
+    let has_sessions = rows.has_whole_sessions()
+        || file.may_contain(Column::EventType, EventType::Replay.as_str());
     let mut keys = rows.keys();
     keys.retain(|(column, values)| {
-        (has_replays || *column != Column::SessionId) && file.may_contain_any(*column, values)
+        (has_sessions || *column != Column::SessionId) && file.may_contain_any(*column, values)
     });
     keys
 }
