@@ -93,6 +93,73 @@ test("a field that no event has changes none, and a sample is called one", async
   assert.match(stdout, /"a": matches 12000 and changes 10000 of .*examined; it changes attributes\n/);
 });
 
+test("a rule about a field that stored events have lost says that its effect is unknown", async () => {
+  const client = clientOf(server, "cleaned", admin_key);
+  const remove = ["attributes.user.email", "attributes.*.secret", "attributes.http.request.method", "actor_name"];
+  const privacy = { name: "privacy", remove: [...remove, "http_user_agent", "context.resource.host.*"] };
+  const staff = (round) =>
+    Array.from({ length: 100 }, (_, at) =>
+      event(`${round} ${at}`, 0, { attributes: { "user.email": "a@corp.example" } }),
+    );
+  await client.json("policy", { rules: [privacy] });
+  await client.send(staff(0));
+  const drop = (where) => ({ name: "staff", where, drop: true });
+  const named = async (...rules) => (await client.json("policy/preview", { rules })).rules.at(-1).removed_fields;
+  for (const [where, fields] of [
+    ["-(service:a OR attributes.db.secret.part:1)", ["attributes.db.secret.part"]],
+    // The name of a span can have its method.
+    ["http.request.method:GET corp", ["free text", "http_method"]],
+    ["attributes.user.name:ann", ["attributes.user.name"]],
+    ["host.name:laptop host.owner:ann", ["attributes.host.owner", "host_name"]],
+    ["is_crawler:true attributes:*corp*", ["attributes", "is_crawler"]],
+    ["attributes.user.emails:* attributes.secret:1 service:a level:debug is_error:true", []],
+  ])
+    assert.deepEqual(await named(privacy, drop(where)), fields, where);
+  const exempt = { name: "keep", where: "actor_name:ann", sample: 1 };
+  assert.deepEqual(await named(exempt, drop("service:a")), ["actor_name"]);
+
+  const policy = { rules: [privacy, drop("attributes.user.email:*@corp.example")] };
+  const { stdout } = await client.apply(policy, "--yes");
+  assert.match(stdout, /"staff": matches 0 and drops 0 of .*real effect is unknown.*: attributes.user.email\n/);
+  assert.doesNotMatch(stdout, /"privacy".*unknown/);
+  await client.send(staff(1));
+  assert.equal(await client.count(), 100);
+
+  await client.json("policy", { rules: [{ name: "messages", remove: ["log_message"] }] });
+  assert.deepEqual(await named(drop("corp template:a")), ["free text", "template"]);
+  await client.json("policy", { rules: [{ name: "mail", remove: ["attributes.user.email"] }] });
+  assert.deepEqual(await named(drop("corp template:a")), []);
+});
+
+test("another share drops the events that its preview counts among those of the earlier one", async () => {
+  const events = Array.from({ length: 3 }, () => randomEvents([0]))
+    .flat()
+    .map((one, at) => ({ ...one, id: `e${at}`, log_message: `e${at}` }));
+  const sampled = (sample) => ({ rules: [{ name: "some", sample }] });
+  const storedWith = async (sample) => {
+    const client = clientOf(server, `share-${100 * sample}`, admin_key);
+    await client.json("policy", sampled(sample));
+    await client.send(events);
+    return client;
+  };
+  const half = await storedWith(0.5);
+  const before = await half.sql(ALL);
+  for (const sample of [0.1, 0.25, 0.75]) {
+    const [rule] = (await half.json("policy/preview", sampled(sample))).rules;
+    const left = new Set((await (await storedWith(sample)).sql(ALL)).map(({ id }) => id));
+    const dropped = before.filter(({ id }) => !left.has(id));
+    assert.deepEqual([rule.dropped, dropped.length > 0], [dropped.length, sample < 0.5], `${sample}`);
+    assertNames([rule.loss], dropped, `${sample}`);
+  }
+  assert.equal((await half.json("policy/preview", sampled(0.5))).rules[0].dropped, 0);
+
+  // Events from before the first rule are not sampled yet.
+  const whole = await storedWith(1);
+  await whole.json("policy", sampled(0.5));
+  const [rule] = (await whole.json("policy/preview", sampled(0.25))).rules;
+  assert.equal(rule.dropped, events.length - (await clientOf(server, "share-25", admin_key).count()));
+});
+
 test("a retention deletes the events that its preview counts", async () => {
   const rounds = [];
   for (let round = 0; round < 8; round++) {

@@ -194,3 +194,14 @@ test("the page leads from a costly pattern to its rule, its preview and its effe
   const now = await total(nodes[0], "globex");
   assert.deepEqual([now.dropped_events, now.stored_events - before.stored_events], [20, 10]);
 });
+
+test("the preview warns of a rule about a field that another one removes", async () => {
+  const rules = [
+    { name: "bodies", remove: ["attributes.body"] },
+    { name: "long", where: "attributes.body:*y*", drop: true },
+  ];
+  await nodes[0].json("/v1/policy", { rules }, as("globex"));
+  await visit(page, nodes[0], "usage", { tenant: "globex", tab: "policy" });
+  await page.getByRole("button", { name: "Preview", exact: true }).click();
+  assert.match(await page.locator(".effects .warn").innerText(), /effect of “long” is unknown.*: attributes\.body\.$/);
+});

@@ -36,7 +36,7 @@ export function effects({ events, rules, retention, changes, waits, warnings }) 
   return [
     ...warnings.map(warning),
     ...(changes.length > 0 ? changes.map(changed) : [muted("The effective policy does not change.")]),
-    ...rules.map((/** @type {Row} */ rule) => described(sentence(rule, events), rule.loss)),
+    ...rules.flatMap((/** @type {Row} */ rule) => [described(sentence(rule, events), rule.loss), ...doubts(rule)]),
     ...retention.map(expired),
     ...waiting(waits),
   ];
@@ -48,6 +48,13 @@ function sentence({ name, matched, dropped, loss, examined, removes, columns }, 
   const sample = loss && examined < matched ? ` Only ${count(examined)} of the matches were examined.` : "";
   const changed = columns.length > 0 ? ` It changes ${columns.join(", ")}.` : "";
   return `“${name}” matches ${count(matched)}${effect} of the ${plural(events, "event")} of the last 24 hours.${sample}${changed}`;
+}
+
+/** @param {Row} rule */
+function doubts({ name, removed_fields = [] }) {
+  const reason = "it depends on what the current policy has removed from these events";
+  const text = `The real effect of “${name}” is unknown, because ${reason}: ${removed_fields.join(", ")}.`;
+  return removed_fields.length > 0 ? [warning(text)] : [];
 }
 
 /** A headline with the rows by type and service, and examples. @param {string} headline @param {Row | null} loss */

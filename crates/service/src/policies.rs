@@ -1,6 +1,7 @@
 //! The administration of policies (`docs/reference/policies.md`). `enforcement` applies them to arriving events.
 
 mod preview;
+mod removed;
 mod retention;
 mod rules;
 

@@ -2,6 +2,9 @@
 //!
 //! A rule's condition finds its events. Whether it samples one out or removes a field from it depends on
 //! the event, so some of them are read back and given to [`Fates`], as if they arrived again.
+//!
+//! The current rules have already changed these events. A share is therefore taken relative to the one that
+//! sampled an event, and the preview names the removed fields that a condition depends on.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,6 +21,7 @@ use watershed_reports::{Reader, time};
 use watershed_schema::proto::{Loss, LossExample, LossGroup, PolicyPreview};
 use watershed_schema::{BatchBuilder, Column, DAY_US, EventWriter, Kind, TenantId};
 
+use super::removed::Removals;
 use crate::Service;
 use crate::failure::Failures;
 use crate::loss;
@@ -33,6 +37,8 @@ const EXAMINED_BYTES_MAX: usize = 32 << 20;
 struct Matches {
     /// Whether the events meet each rule's condition.
     rules: Vec<bool>,
+    /// The share with which a current rule has sampled them.
+    share: f64,
     events: u64,
 }
 
@@ -62,21 +68,31 @@ impl Service {
         let actions = actions
             .collect::<Result<Vec<_>, _>>()
             .map_err(crate::objects::mistake)?;
-        let groups = Box::pin(self.rule_matches(tenant, after, &is_recent))
+        let share = stored_share(before);
+        let groups = Box::pin(self.rule_matches(tenant, after, &is_recent, &share))
             .await
             .map_err(failed)?;
         preview.events += groups.iter().map(|group| group.events).sum::<u64>();
+        let (removals, mut removed) = (Removals::of(tenant, before).await, Vec::new());
+        for rule in after {
+            removed.push(removals.fields_of(rule).await);
+        }
         let hidden = after.len() - preview.rules.len();
         for (at, shown) in (hidden..).zip(&mut preview.rules) {
             let decides = |other: &usize| matches!(actions[*other], Action::Keep(_));
             let earlier = Vec::from_iter((0..at).filter(|other| decides(other) && decides(&at)));
-            let own = groups.iter().filter(|group| {
+            let own = Vec::from_iter(groups.iter().filter(|group| {
                 group.rules[at] && !earlier.iter().any(|other| group.rules[*other])
-            });
-            let matched: u64 = own.map(|group| group.events).sum();
+            }));
+            let expected = expected(&actions[at], &own);
+            let matched: u64 = own.iter().map(|group| group.events).sum();
+            let fields = earlier.iter().chain([&at]).flat_map(|rule| &removed[*rule]);
+            shown.removed_fields.extend(fields.cloned());
+            shown.removed_fields.sort();
+            shown.removed_fields.dedup();
             shown.matched += matched;
             if !takes_more(after[at], before, after) {
-                shown.dropped += expected(&actions[at], matched);
+                shown.dropped += expected;
                 continue;
             }
             let total = shown.loss.get_or_insert_default();
@@ -96,7 +112,7 @@ impl Service {
                 let others = (0..after.len()).filter(|other| !decides(&at) && decides(other));
                 let rules = others.filter(overlaps).chain([at]);
                 let rules = Vec::from_iter(rules.map(|at| (after[at], &actions[at])));
-                let found = Box::pin(self.examine_rule(tenant, &condition, &rules))
+                let found = Box::pin(self.examine_rule(tenant, &condition, &rules, &share))
                     .await
                     .map_err(failed)?;
                 shown
@@ -109,7 +125,7 @@ impl Service {
             shown.examined += examined;
             shown.dropped += match decides(&at) && examined == matched {
                 true => lost.rows,
-                false => expected(&actions[at], matched),
+                false => expected,
             };
             loss::add(total, lost);
         }
@@ -121,12 +137,13 @@ impl Service {
         tenant: &TenantId,
         rules: &[&Rule],
         is_recent: &str,
+        share: &str,
     ) -> Result<Vec<Matches>, QueryError> {
         let each = |text: &dyn Fn(usize) -> String| String::from_iter((0..rules.len()).map(text));
         let names = each(&|at| format!("r{at}, "));
         let sql = format!(
-            "SELECT make_array({names}false) AS rules, count(*) AS events FROM (SELECT {}1 AS one FROM events \
-             WHERE {is_recent}) GROUP BY {names}one LIMIT 100000",
+            "SELECT make_array({names}false) AS rules, share, count(*) AS events FROM (SELECT {}{share} AS share \
+             FROM events WHERE {is_recent}) GROUP BY {names}share LIMIT 100000",
             each(&|at| format!("({}) IS TRUE AS r{at}, ", rules[at].condition())),
         );
         let reader = Reader::new((*self.engine).clone(), tenant.clone());
@@ -139,12 +156,13 @@ impl Service {
         tenant: &TenantId,
         condition: &str,
         rules: &[(&Rule, &Action)],
+        share: &str,
     ) -> Result<Examined, QueryError> {
         let names = Vec::from_iter(columns().map(|column| format!("\"{}\"", column.name())));
         let matches = (rules.iter().enumerate())
             .map(|(at, (rule, _))| format!(", ({}) IS TRUE AS r{at}", rule.condition()));
         let sql = format!(
-            "SELECT {EXAMPLE}, is_error{}, {} FROM events WHERE {condition} LIMIT {EXAMINED_MAX}",
+            "SELECT {EXAMPLE}, {share} AS share, is_error{}, {} FROM events WHERE {condition} LIMIT {EXAMINED_MAX}",
             String::from_iter(matches),
             names.join(", "),
         );
@@ -160,13 +178,20 @@ impl Service {
                 batch.row(None, |to| rows.write(row, to));
                 // As JSON, an event can be larger than a batch may be.
                 let Ok(batch) = batch.finish() else { continue };
+                // Without its trace state, an event is decided as at its arrival.
+                let follows_sender = self.parts.node.samples_by_trace_state();
+                let stored = if follows_sender { rows.share(row) } else { 1.0 };
+                let relative = Vec::from_iter(rules.iter().map(|(_, action)| match action {
+                    Action::Keep(share) => Some(Action::Keep(kept(*share, stored))),
+                    Action::Remove(_) => None,
+                }));
                 let mut fates = Fates::new(&batch);
-                if !self.parts.node.samples_by_trace_state() {
+                if !follows_sender {
                     fates.ignore_trace_states();
                 }
                 for (at, (_, action)) in rules.iter().enumerate() {
                     fates.add(
-                        action,
+                        relative[at].as_ref().unwrap_or(action),
                         rows.is_true(&format!("r{at}"), row)
                             .then_some(0)
                             .into_iter(),
@@ -201,16 +226,39 @@ fn columns() -> impl Iterator<Item = Column> {
         .filter(move |column| !others.contains(column))
 }
 
+/// SQL for the share with which these rules have sampled an event. One that is older than its rule
+/// has a lower weight, and counts as not sampled.
+fn stored_share(rules: &[&Rule]) -> String {
+    let shares = rules.iter().filter_map(|rule| Some((rule, rule.sample?)));
+    if shares.clone().all(|(_, share)| share >= 1.0) {
+        return "1e0".to_owned();
+    }
+    let cases = String::from_iter(shares.map(|(rule, share)| {
+        let sampled =
+            format!("CASE WHEN sample_weight * {share:e} > 0.999 THEN {share:e} ELSE 1e0 END");
+        format!("WHEN {} THEN {sampled} ", rule.condition())
+    }));
+    format!("CASE {cases}ELSE 1e0 END")
+}
+
+/// The part of the events that a share keeps, if they were stored with another.
+fn kept(share: f64, stored: f64) -> f64 {
+    (share / stored).min(1.0)
+}
+
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
     reason = "a part of a count"
 )]
-fn expected(action: &Action, matched: u64) -> u64 {
-    match action {
-        Action::Keep(share) => (matched as f64 * (1.0 - share)).round() as u64,
-        Action::Remove(_) => 0,
-    }
+fn expected(action: &Action, groups: &[&Matches]) -> u64 {
+    let Action::Keep(share) = action else {
+        return 0;
+    };
+    let dropped = groups
+        .iter()
+        .map(|group| group.events as f64 * (1.0 - kept(*share, group.share)));
+    dropped.sum::<f64>().round() as u64
 }
 
 /// The result of the query in [`Service::examine_rule`], with one Arrow type for each kind of value.
@@ -229,6 +277,7 @@ impl Rows {
                 Some(Kind::Int | Kind::Int32 | Kind::Time) => DataType::Int64,
                 Some(kind) => watershed_schema::arrow::data_type(kind),
                 None if *field.data_type() == DataType::Boolean => DataType::Boolean,
+                None if field.name() == "share" => DataType::Float64,
                 None => DataType::Utf8,
             };
             let values = arrow::compute::cast(values, &wanted)?;
@@ -260,6 +309,11 @@ impl Rows {
     fn is_true(&self, name: &str, row: usize) -> bool {
         let values = self.by_name[name].as_boolean();
         values.is_valid(row) && values.value(row)
+    }
+
+    fn share(&self, row: usize) -> f64 {
+        let shares = self.by_name["share"].as_primitive::<Float64Type>();
+        shares.value(row)
     }
 
     fn example(&self, row: usize) -> LossExample {

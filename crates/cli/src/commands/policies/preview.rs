@@ -126,5 +126,11 @@ fn effect(rule: &RulePreview, events: u64) -> String {
     if !rule.columns.is_empty() {
         line += &format!("; it changes {}", rule.columns.join(", "));
     }
+    if !rule.removed_fields.is_empty() {
+        line += &format!(
+            "; warning: its real effect is unknown, because it depends on what the current policy has removed from these events: {}",
+            rule.removed_fields.join(", ")
+        );
+    }
     line
 }
