@@ -8,17 +8,22 @@ import { empty, linkButton } from "./parts.js";
 
 const NAMED_MAX = 10;
 
-/** @param {string} things such as `log lines` @param {string} where SQL for all of them @param {AbortSignal} signal */
-export async function nothing(things, where, signal) {
+/** The note for data that has never arrived; nothing if it has. @param {string} things such as `log lines` @param {string} where SQL for all of them @param {AbortSignal} signal */
+export async function neverSent(things, where, signal) {
   const found = await sql(`SELECT 1 FROM events WHERE ${where} LIMIT 1`, signal).catch(() => undefined);
-  if (found?.length === 0) {
-    const note = empty(`No ${things} yet`, "They appear here once an application sends them.");
-    note.append(
-      h("p", {}, h("a", { href: link("start") }, "Add data")),
-      (await isEmpty(signal).catch(() => false)) ? await otherTenants(signal) : "",
-    );
-    return note;
-  }
+  if (found?.length !== 0) return undefined;
+  const note = empty(`No ${things} yet`, "They appear here once an application sends them.");
+  note.append(
+    h("p", {}, h("a", { href: link("start") }, "Add data")),
+    (await isEmpty(signal).catch(() => false)) ? await otherTenants(signal) : "",
+  );
+  return note;
+}
+
+/** @param {string} things @param {string} where @param {AbortSignal} signal */
+export async function nothing(things, where, signal) {
+  const never = await neverSent(things, where, signal);
+  if (never) return never;
   if (param("environment") && !param("q")) return notInEnvironment(things);
   return param("q")
     ? empty(`No ${things} match`, "Remove a filter or choose a longer time range.")

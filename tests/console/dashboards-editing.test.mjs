@@ -40,7 +40,7 @@ test("the editor previews each kind of query, and the saved dashboard has them",
     ["promql", "number", { "Query 1": "sum(last_over_time(go_goroutines[30m]))" }, /^7$/],
     ["count", "events", { Event: "Buy" }, /^[-\d :]+Buy$/],
     ["funnel", "bars", { "Steps, one event per line": "View\nBuy" }, /2\. Buy150%$/],
-    ["cohort", "heatmap", { "First event": "Nothing" }, /^No data$/],
+    ["cohort", "heatmap", { "First event": "Nothing" }, /^No datano event in this time range is named "Nothing"$/],
   ])) {
     await press(page, "Add panel");
     await field("Title").fill(kind);

@@ -39,7 +39,12 @@ test("each recorded incident has its alerts until it is over, and nothing else h
     const body = `groups:\n  - name: drills\n    interval: ${intervalOf(rule)}ms\n    rules:\n${rule}`;
     const response = await fetch(`${server.http}/v1/rules/test?${range}`, { method: "POST", body });
     const { rules, message } = await response.json();
-    assert.deepEqual([message, rules?.[0].error, rules?.[0].warnings], [undefined, "", []]);
+    // The drills have no gap in change capture.
+    const warnings = rule.includes("cdc.GAP") ? ["it has seen no event in this range"] : [];
+    assert.deepEqual(
+      [message, rules?.[0].error, rules?.[0].warnings.map((text) => text.split(";")[0])],
+      [undefined, "", warnings],
+    );
     for (const alert of rules[0].alerts) {
       const [fired, ended] = [alert.fired_at_ms, alert.ended_at_ms ?? Infinity].map((ms) => ms - shift);
       alerts.push({ name: nameOf(alert), fired, ended, intervalMs: intervalOf(rule) });

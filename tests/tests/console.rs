@@ -82,6 +82,11 @@ fn tenants() {
 }
 
 #[test]
+fn unseen() {
+    run("unseen");
+}
+
+#[test]
 fn usage() {
     run("usage");
 }

@@ -101,7 +101,11 @@ function count(query) {
     every: bucket = "",
     ...others
   } = query.count ?? {};
-  const [event, field, by] = [input(name, "All events"), input(of, "duration_ms"), input(split, "properties.plan")];
+  const [event, field, by] = [
+    input(name, "All events; * is any product event"),
+    input(of, "duration_ms"),
+    input(split, "properties.plan"),
+  ];
   const share = input(q ?? 0.95, "", { type: "number", min: 0, max: 1, step: "any" });
   const measure = select(AGGREGATES, aggregate, { onchange: () => describe() });
   const every = select({ "": "Automatic", minute: "Minute", hour: "Hour", ...PERIODS }, bucket, {});

@@ -13,6 +13,7 @@ import { listOf, withoutEmpty } from "./model.js";
 /** @typedef {Record<string, string>} Values an empty one matches everything */
 
 const OFFERED_MAX = 500;
+const TOO_MANY = `Only ${OFFERED_MAX} values are offered. Choose a shorter time range.`;
 const PREFIX = "var-";
 
 /** @param {Variable} variable */
@@ -63,7 +64,8 @@ export function variableControl(variable, signal) {
     control.ariaBusy = "true";
     const found = await offers(variable, fallback, signal).catch((/** @type {Error} */ error) => error);
     if (key !== shown.key) return;
-    failure.textContent = failure.title = found instanceof Error ? found.message : "";
+    failure.textContent = failure.title =
+      found instanceof Error ? found.message : found.length >= OFFERED_MAX ? TOO_MANY : "";
     if (!(found instanceof Error)) shown.found = found.sort((a, b) => a.localeCompare(b));
     control.ariaBusy = "false";
     draw();

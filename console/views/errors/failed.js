@@ -4,8 +4,9 @@ import { h } from "../../lib/dom.js";
 import { count, plural } from "../../lib/format.js";
 import { allOf } from "../../lib/search.js";
 import { link, param } from "../../lib/url.js";
-import { heading, muted, swatch } from "../../ui/parts.js";
+import { heading, swatch } from "../../ui/parts.js";
 import { table } from "../../ui/table.js";
+import { leftOut } from "../../ui/unseen.js";
 import { totals } from "../dashboards/run.js";
 
 /** Nothing if there are none. @param {AbortSignal} signal */
@@ -16,10 +17,7 @@ export async function failedRequests(signal) {
   const counted = isCut ? (await totals(query, signal)).rows : rows;
   const total = counted.reduce((sum, row) => sum + row.value, 0);
   return [
-    heading(
-      `${plural(Math.round(total), "failed request")} without an exception`,
-      isCut && muted("Rarer ones are left out"),
-    ),
+    heading(`${plural(Math.round(total), "failed request")} without an exception`, isCut && leftOut("Rarer ones")),
     table(rows, [
       {
         title: "Operation",

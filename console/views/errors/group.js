@@ -14,10 +14,11 @@ import { button, card, heading, linkButton, muted, stats, swatch, toolbar } from
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
+import { howToJoin } from "../../ui/unseen.js";
 import { breadcrumbs, stackWithCode } from "./code.js";
 import { context, places, precedingEvents } from "./context.js";
 import { mergedCard, mergeInto } from "./merge.js";
-import { ago, load } from "./parts.js";
+import { affected, ago, load } from "./parts.js";
 import { badge } from "./title.js";
 
 /** @import { Row } from "../../lib/api.js" */
@@ -73,7 +74,7 @@ async function render(signal) {
         "row figures",
         stats({
           Occurrences: count(group.count),
-          People: count(group.persons),
+          People: affected(group),
           "First seen": ago(group.first_seen),
           "Last seen": ago(group.last_seen),
           Releases: group.releases.join(", ") || "–",
@@ -81,6 +82,13 @@ async function render(signal) {
         keepActions(() => panelOf(group)),
       ),
       chart(group),
+      group.has_unknown_persons &&
+        h(
+          "p",
+          "pad muted unseen",
+          `${group.persons > 0 ? "Some of its" : "Its"} events and their traces name no person. `,
+          howToJoin(),
+        ),
     ),
     card(
       heading("Stack trace", muted(shown.timestamp && dateTime(parseTime(shown.timestamp))), links(shown)),

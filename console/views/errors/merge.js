@@ -15,7 +15,8 @@ export async function mergeInto({ fingerprint, type, from, to }) {
   const target = h("select", { required: true });
   const note = muted("Its events then count there, and the other group's status applies. You can separate them again.");
   json(`errors?${new URLSearchParams({ from, to })}`).then(
-    (/** @type {{ groups: Row[] }} */ { groups }) => {
+    (/** @type {{ groups: Row[], is_truncated: boolean }} */ { groups, is_truncated }) => {
+      if (is_truncated) note.after(muted("Rarer errors are not offered. Choose a shorter time range."));
       const others = groups.filter((one) => one.fingerprint !== fingerprint);
       for (const one of others.sort((a, b) => Number(b.type === type) - Number(a.type === type)))
         target.append(

@@ -6,16 +6,17 @@ import { bounds, currentRange, rangeKey } from "../../lib/time.js";
 import { param } from "../../lib/url.js";
 import { growing } from "../../lib/work.js";
 import { searchBox, tabs } from "../../ui/controls.js";
-import { nothing } from "../../ui/nothing.js";
+import { neverSent, nothing } from "../../ui/nothing.js";
 import { empty, heading, muted, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
 import { trend } from "../../ui/trend.js";
+import { leftOut } from "../../ui/unseen.js";
 import { template } from "../logs/template.js";
 import { failedRequests } from "./failed.js";
 import { groupPage } from "./group.js";
-import { ago, load } from "./parts.js";
+import { affected, ago, groupsWith, load, UNRESOLVED } from "./parts.js";
 import { title } from "./title.js";
 
 /** @import { Row } from "../../lib/api.js" */
@@ -40,6 +41,7 @@ export default function errors(page, signal) {
     if (param("status") !== "failed") return param("status") === "logged" ? logged(loading) : groups(loading, show);
     return (
       (await failedRequests(loading)) ??
+      (await neverSent("requests", "is_request", loading)) ??
       empty("No such requests match", "Requests that fail without an exception appear here.")
     );
   };
@@ -49,12 +51,15 @@ export default function errors(page, signal) {
 /** Lines at the level error that have no exception, by their template. @param {AbortSignal} signal */
 async function logged(signal) {
   const within = allOf("level:>=error -error_fingerprint:*", param("q"));
-  /** @type {{ patterns: Row[] }} */
-  const { patterns } = await load("logs/patterns", signal, { q: within });
+  /** @type {{ patterns: Row[], is_truncated: boolean }} */
+  const { patterns, is_truncated } = await load("logs/patterns", signal, { q: within });
   if (patterns.length === 0)
-    return empty("No such lines match", "Errors that are logged without an exception appear here.");
+    return (
+      (await neverSent("log lines", "is_log", signal)) ??
+      empty("No such lines match", "Errors that are logged without an exception appear here.")
+    );
   return [
-    heading(`${plural(patterns.length, "error")} logged without an exception`),
+    heading(`${plural(patterns.length, "error")} logged without an exception`, is_truncated && leftOut("Rarer ones")),
     table(patterns, [
       { title: "Message", cell: (pattern) => template({ ...pattern, within }) },
       { title: "Trend", wideOnly: true, cell: (pattern) => trend(pattern.trend, RED) },
@@ -65,29 +70,28 @@ async function logged(signal) {
 
 /** @param {AbortSignal} signal @param {Show} show */
 async function groups(signal, show) {
-  const statuses = param("status") ? [param("status")] : ["open", "regressed"];
-  /** @param {{ groups: Row[], is_truncated: boolean }} report */
-  function render({ groups, is_truncated }, note = is_truncated ? "Rarer errors are left out" : "") {
-    const shown = groups.filter(({ status }) => statuses.includes(status));
-    if (shown.length === 0) return undefined;
-    const total = shown.reduce((sum, group) => sum + group.count, 0);
-    const title = `${plural(shown.length, "error")}, ${plural(total, "occurrence")}`;
-    return [heading(title, note !== "" && muted(note)), groupTable(shown)];
+  const statuses = param("status") ? [param("status")] : UNRESOLVED;
+  /** @param {{ groups: Row[], isCut: boolean }} report */
+  function render({ groups, isCut }, note = "") {
+    if (groups.length === 0) return undefined;
+    const total = groups.reduce((sum, group) => sum + group.count, 0);
+    const title = `${plural(groups.length, "error")}, ${plural(total, "occurrence")}`;
+    return [heading(title, note !== "" ? muted(note) : isCut && leftOut("Rarer errors")), groupTable(groups)];
   }
   const found = await growing(
     currentRange(),
     signal,
-    (part, reading) => load("errors", reading, bounds(part)),
+    (part, reading) => groupsWith(statuses, (more) => load("errors", reading, { ...bounds(part), ...more })),
     (some, note) => show(render(some, note) ?? heading("No errors", muted(note))),
   );
   const first = render(found);
   const failed = !first && !param("status") && (await failedRequests(signal));
   if (failed) return failed;
-  if (found.groups.length === 0) return nothing("errors", "true", signal);
+  if (!found.hasAny) return nothing("errors", "event_type IN ('trace', 'log', 'snippet')", signal);
   if (!first) return empty("No errors have this status", "The other tabs have some.");
   // Persons take longer, so they replace a first result without them.
   show(first);
-  return load("errors", signal, { persons: true }).then(
+  return groupsWith(statuses, (more) => load("errors", signal, { persons: true, ...more }), found.areTooMany).then(
     (all) => render(all) ?? first,
     (error) => [...first, errorBox(error)],
   );
@@ -103,7 +107,7 @@ const groupTable = (groups) =>
       title: "People",
       numeric: true,
       sortBy: (group) => group.persons,
-      cell: (group) => (group.persons ? count(group.persons) : muted("–")),
+      cell: (group) => (group.persons === undefined ? muted("–") : affected(group)),
     },
     {
       title: "First seen",

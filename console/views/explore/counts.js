@@ -93,6 +93,7 @@ export function counts({ noun, fields, condition, panel, note, histogram }, sign
 /** @param {import("../../lib/api.js").Facet} facet */
 function facet({ field, values, total, max_error }) {
   const active = (filters(param("q")) ?? []).filter((term) => term.field === field && !term.negated);
+  const rest = values.reduce((left, { count }) => left - count, total);
   return h(
     "section",
     { "aria-label": field },
@@ -111,5 +112,6 @@ function facet({ field, values, total, max_error }) {
         },
       ),
     ),
+    rest > 0 && muted(`${compact(rest)} with other values`),
   );
 }

@@ -9,6 +9,7 @@ import { nothing } from "../../ui/nothing.js";
 import { heading, levelLabel, muted, swatch } from "../../ui/parts.js";
 import { table } from "../../ui/table.js";
 import { trend } from "../../ui/trend.js";
+import { leftOut } from "../../ui/unseen.js";
 import { template } from "./template.js";
 
 /** @import { Row } from "../../lib/api.js" */
@@ -29,7 +30,7 @@ export async function patterns(signal) {
   return [
     heading(
       `${plural(patterns.length, "pattern")} in ${plural(lines, "line")}`,
-      is_truncated && muted("Rarer patterns are left out"),
+      is_truncated && leftOut("Rarer patterns"),
       share < 1 && muted(`From ${percent(share)} of the lines`),
       (share < 1 || param("exact")) && toggleButton("exact", "Read all lines", signal),
       toggleButton("new", `Only new (${count(fresh.length)})`, signal),

@@ -23,6 +23,8 @@ export async function health(signal) {
     heading(
       title.filter(Boolean).join(", ") || "No service is failing or silent",
       muted(`In the last ${plural(window_ms / 60_000, "minute")}`),
+      failing + silent > problems.length &&
+        h("a", { href: link("services") }, `${count(failing + silent - problems.length)} more are not listed`),
     ),
     problems.length > 0 &&
       table(problems, [

@@ -16,9 +16,11 @@ import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
 import { trend } from "../../ui/trend.js";
+import { leftOut } from "../../ui/unseen.js";
 import { firstRules } from "../alerts/first.js";
 import { loadGroups } from "../alerts/groups.js";
 import { alertBadge, eventsLink, labelBadges, situation } from "../alerts/parts.js";
+import { groupsWith, UNRESOLVED } from "../errors/parts.js";
 import { title } from "../errors/title.js";
 import { template } from "../logs/template.js";
 import { groupTable } from "../services/groups.js";
@@ -68,6 +70,9 @@ const load = (path, signal, more = {}) =>
 
 /** @param {string} label @param {string} href */
 const more = (label, href) => h("a", { href }, label);
+
+/** @param {Row[]} rows @param {boolean} isCut */
+const allOf = (rows, isCut) => `${isCut ? "The top" : "All"} ${count(rows.length)}`;
 
 /** The alerts of now, whatever the time range is. @param {AbortSignal} signal */
 async function firing(signal) {
@@ -153,20 +158,18 @@ async function services(signal) {
   return (
     groups.length > 0 && [
       heading("Services", more("All services and their map", link("services"))),
-      groupTable(shown, [], ""),
+      groupTable(shown, ""),
     ]
   );
 }
 
 /** @param {AbortSignal} signal */
 async function errors(signal) {
-  /** @type {{ groups: Row[] }} */
-  const { groups } = await load("errors", signal);
-  const open = groups.filter(({ status }) => status === "open" || status === "regressed");
+  const { groups: open, isCut } = await groupsWith(UNRESOLVED, (status) => load("errors", signal, status));
   const isNews = (/** @type {Row} */ { is_new, status }) => Number(is_new || status === "regressed");
   return (
     open.length > 0 && [
-      heading("Errors, new ones first", more(`All ${count(open.length)}`, link("errors"))),
+      heading("Errors, new ones first", isCut && leftOut("Rarer errors"), more(allOf(open, isCut), link("errors"))),
       table(open.toSorted((a, b) => isNews(b) - isNews(a)).slice(0, ROWS_MAX), [
         { title: "Error", cell: title },
         { title: "Trend", wideOnly: true, cell: (group) => trend(group.trend, RED) },
@@ -178,8 +181,8 @@ async function errors(signal) {
 
 /** @param {AbortSignal} signal */
 async function logs(signal) {
-  /** @type {{ patterns: Row[], share: number }} */
-  const { patterns, share } = await load("logs/patterns", signal, { sample: "true" });
+  /** @type {{ patterns: Row[], share: number, is_truncated: boolean }} */
+  const { patterns, share, is_truncated } = await load("logs/patterns", signal, { sample: "true" });
   const weight = (/** @type {Row} */ { level, is_new }) =>
     2 * ["warn", "error", "fatal"].indexOf(level) + Number(is_new);
   return (
@@ -187,7 +190,8 @@ async function logs(signal) {
       heading(
         "Log patterns, severe ones first",
         share < 1 && muted(`From ${percent(share)} of the lines`),
-        more(`All ${count(patterns.length)}`, link("logs", { tab: "patterns" })),
+        is_truncated && leftOut("Rarer patterns"),
+        more(allOf(patterns, is_truncated), link("logs", { tab: "patterns" })),
       ),
       table(patterns.toSorted((a, b) => weight(b) - weight(a)).slice(0, ROWS_MAX + 3), [
         { title: "Level", cell: (pattern) => levelLabel(pattern.level) },

@@ -11,6 +11,7 @@ import { detailsPanel, tabs } from "../../ui/controls.js";
 import { VirtualList } from "../../ui/list.js";
 import { card, empty, heading, linkButton, muted, stats } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
+import { backendUnknown } from "../../ui/unseen.js";
 import { personLink, sessionLink, TIMELINE_COLUMNS, timelineRow } from "../../ui/visits.js";
 
 /** @import { Row } from "../../lib/api.js" */
@@ -159,7 +160,7 @@ async function loadEvents(own, signal) {
     events.push(...(await select(`${rangeSql(range)} AND trace_id IN (${traces}) AND is_error AND person_id IS NULL`)));
   }
   const distinct = new Map(events.map((event) => [refOf(event), event]));
-  return { events: [...distinct.values()].sort(newestFirst), isCut };
+  return { events: [...distinct.values()].sort(newestFirst), isCut, spans: spans.length };
 }
 
 /** @param {string[]} own @param {AbortSignal} signal */
@@ -167,8 +168,19 @@ function timeline(own, signal) {
   const content = region("stack grow");
   watch(["only"], signal, () =>
     content.load([param("only")], async (loading) => {
-      const { events, isCut } = await loadEvents(own, loading);
-      if (events.length === 0) return empty("No such events", "Choose Everything to see all events of this person.");
+      const { events, isCut, spans } = await loadEvents(own, loading);
+      const notes = [
+        isCut && h("p", "muted pad", `Only the newest ${count(EVENTS_MAX)} events are shown. Explore has the others.`),
+        spans === 0 && backendUnknown("this person or their sessions"),
+        spans === TRACES_MAX &&
+          h(
+            "p",
+            "muted pad",
+            `Errors that name no person are shown only for the traces of the newest ${TRACES_MAX} spans.`,
+          ),
+      ];
+      if (events.length === 0)
+        return [empty("No such events", "Choose Everything to see all events of this person."), ...notes];
       /** @type {VirtualList<Row>} */
       const list = new VirtualList({
         label: "Timeline",
@@ -177,7 +189,7 @@ function timeline(own, signal) {
       });
       list.show(events);
       watch(["event"], loading, () => list.select(events.find((event) => refOf(event) === param("event"))));
-      return [list, isCut && h("p", "muted pad", `Only the newest ${count(EVENTS_MAX)} events are shown.`)];
+      return [list, ...notes];
     }),
   );
   const choices = tabs("only", { "": "Activity", errors: "Errors", all: "Everything" }, signal);

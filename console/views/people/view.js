@@ -10,6 +10,7 @@ import { empty, heading, linkButton, muted, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
+import { backendUnknown } from "../../ui/unseen.js";
 import { personLink } from "../../ui/visits.js";
 import personPage from "./person.js";
 
@@ -50,7 +51,7 @@ async function recent(signal, show) {
   const { length, list } = await load({ ...bounds(range), total: "false" }, signal);
   if (length === 0) return nothing("people", "actor_id IS NOT NULL OR anonymous_id IS NOT NULL", signal);
   if (length < PEOPLE_MAX) return [heading(people(length)), list];
-  const cut = muted(`The most recent ${length}`);
+  const cut = muted(`The most recent ${length}. Search for others.`);
   const first = [heading(`At least ${people(length)}`, cut), list];
   show(first);
   return json(`persons?${new URLSearchParams(bounds(range))}`, { signal }).then(
@@ -75,7 +76,11 @@ async function find(who, signal, show) {
       "Names and e-mail addresses come from identify calls. An anonymous id must be complete.",
     );
   return [
-    heading(people(length), length === PEOPLE_MAX && muted(`The most recent ${length}`), muted("Of all time")),
+    heading(
+      people(length),
+      length === PEOPLE_MAX && muted(`The most recent ${length}. Type more to find others.`),
+      muted("Of all time"),
+    ),
     list,
   ];
 }
@@ -89,7 +94,7 @@ async function load(query, signal) {
     signal,
     rows.filter((row) => row.is_identified).map((row) => row.person_id),
   );
-  const list = table(rows, [
+  const figures = table(rows, [
     { title: "Person", cell: (row) => personLink(personOf(row.person_id)) },
     { title: "Id", wideOnly: true, cell: (row) => h("span", "mono muted", row.person_id) },
     { title: "Last seen", wideOnly: true, cell: (row) => h("span", "mono muted", dateTime(parseTime(row.last_seen))) },
@@ -97,5 +102,6 @@ async function load(query, signal) {
     { title: "Product events", wideOnly: true, numeric: true, cell: (row) => count(row.product_events) },
     { title: "Errors", numeric: true, cell: (row) => h("span", row.errors > 0 ? "bad" : "muted", count(row.errors)) },
   ]);
+  const list = h("div", {}, !rows.some((row) => row.has_spans) && backendUnknown("any of these people"), figures);
   return { length: rows.length, list };
 }

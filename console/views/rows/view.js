@@ -12,6 +12,7 @@ import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { cellValue, differences } from "../../ui/row-change.js";
 import { table } from "../../ui/table.js";
+import { leftOut } from "../../ui/unseen.js";
 import { personLink } from "../../ui/visits.js";
 import { findAuthors, isGap, isRemoval, loadChanges, ORIGIN, placeOf, rowKey, tableOf, withValues } from "./changes.js";
 import { gapsCard, loadGaps, withGaps } from "./gaps.js";
@@ -85,10 +86,7 @@ async function tables(signal) {
     muted(placeOf(row, found)),
   ];
   return card(
-    heading(
-      plural(found.length, "table"),
-      found.length === TABLES_MAX && muted("Tables with fewer changes are left out"),
-    ),
+    heading(plural(found.length, "table"), found.length === TABLES_MAX && leftOut("Tables with fewer changes")),
     table(found, [
       { title: "Table", sortBy: (row) => row.db_table, cell: name },
       ...Object.entries({ Changes: "changes", ...OPERATIONS }).map(([title, field]) => ({
@@ -127,7 +125,7 @@ async function recentRows(gaps, signal) {
     { title: "Time", numeric: true, sortBy: ({ event }) => event.timestamp, cell: ({ event }) => lastChange(event) },
   ]);
   rows.classList.add("recent");
-  return card(heading(plural(newest.length, "row"), isCut && muted("Rows that changed earlier are left out")), rows);
+  return card(heading(plural(newest.length, "row"), isCut && leftOut("Rows that changed earlier")), rows);
 }
 
 /** @param {Row} event */

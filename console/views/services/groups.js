@@ -25,10 +25,12 @@ export function serviceSearch(service, { namespace = param("namespace"), environ
     .join(" ");
 }
 
-/** @param {Row[]} groups @param {Row[]} lastWeek @param {string} service empty for the table of services */
-export function groupTable(groups, lastWeek, service) {
+/** @param {Row[]} groups @param {string} service empty for the table of services @param {{ groups: Row[], groups_omitted: number }} lastWeek */
+export function groupTable(groups, service, lastWeek = { groups: [], groups_omitted: 0 }) {
   const keyOf = (/** @type {Row} */ row) => JSON.stringify([row.name, row.namespace, row.environment]);
-  const earlier = new Map(lastWeek.map((row) => [keyOf(row), row]));
+  const earlier = new Map(lastWeek.groups.map((row) => [keyOf(row), row]));
+  // A row that a cut list lacks may not be new.
+  const isKnown = (/** @type {Row} */ row) => lastWeek.groups_omitted === 0 || earlier.has(keyOf(row));
   const placeOf = (/** @type {Row} */ row) => [row.namespace, row.environment].filter(Boolean).join(" · ");
   const hasPlaces = new Set(groups.map(placeOf)).size > 1;
   const search = (/** @type {Row} */ row) =>
@@ -41,7 +43,8 @@ export function groupTable(groups, lastWeek, service) {
     sortBy: (/** @type {Row} */ row) => row[key],
     cell: (/** @type {Row} */ row) => [
       h("span", key === "error_rate" && row[key] >= 0.01 ? "bad" : "", format(row[key])),
-      earlier.size > 0 && change(row[key], earlier.get(keyOf(row))?.[key], key !== "per_minute"),
+      earlier.size > 0 &&
+        (isKnown(row) ? change(row[key], earlier.get(keyOf(row))?.[key], key !== "per_minute") : h("small")),
     ],
   });
   const name = (/** @type {Row} */ row) => {

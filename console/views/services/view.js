@@ -4,7 +4,7 @@ import { columnsOf } from "../../charts/time/columns.js";
 import { json } from "../../lib/api.js";
 import { term } from "../../lib/conditions.js";
 import { h } from "../../lib/dom.js";
-import { BLUE, compact, duration, GREY, RED } from "../../lib/format.js";
+import { BLUE, compact, count, duration, GREY, RED } from "../../lib/format.js";
 import { bounds, currentRange, DAY, parseTime, rangeKey, setRange } from "../../lib/time.js";
 import { ratio } from "../../lib/units.js";
 import { link, param } from "../../lib/url.js";
@@ -54,12 +54,13 @@ export default function services(page, signal) {
       byStatus.load([], async (signal) => service && statuses(serviceSearch(service), signal));
       const title = `${now.groups_omitted > 0 ? `The busiest ${now.groups.length}` : "Requests"} by ${service ? "operation" : "service"}`;
       const notes = [
+        now.groups_omitted > 0 && `${count(now.groups_omitted)} less busy ones are left out`,
         now.groups.some((row) => row.requests > row.spans) && "Estimated from sampled traces",
         before.groups.length > 0 && "Changes compare with the same period last week",
       ];
       return [
         h("div", "trends", trends(now, before, range, cursor)),
-        card(heading(title, muted(notes.filter(Boolean).join(" · "))), groupTable(now.groups, before.groups, service)),
+        card(heading(title, muted(notes.filter(Boolean).join(" · "))), groupTable(now.groups, service, before)),
         byStatus,
         map,
         processes,

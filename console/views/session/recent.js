@@ -11,7 +11,10 @@ import { nothing } from "../../ui/nothing.js";
 import { heading, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
+import { backendUnknown, leftOut } from "../../ui/unseen.js";
 import { sessionTable } from "../../ui/visits.js";
+
+const SESSIONS_MAX = 100;
 
 /** @type {import("../../main.js").View} */
 export default function recentSessions(page, signal) {
@@ -36,6 +39,13 @@ export default function recentSessions(page, signal) {
         sessions.map((row) => row.person_id),
         loading,
       );
-      return [heading(`The newest ${plural(sessions.length, "session")}`), sessionTable(sessions, personOf)];
+      return [
+        heading(
+          `The newest ${plural(sessions.length, "session")}`,
+          sessions.length === SESSIONS_MAX && leftOut("Older ones"),
+        ),
+        !sessions.some((row) => row.has_spans) && backendUnknown("any of these sessions"),
+        sessionTable(sessions, personOf),
+      ];
     });
 }

@@ -17,6 +17,7 @@ import { detailsPanel, tabs } from "../../ui/controls.js";
 import { VirtualList } from "../../ui/list.js";
 import { button, empty, heading, linkButton, muted } from "../../ui/parts.js";
 import { region } from "../../ui/region.js";
+import { backendUnknown } from "../../ui/unseen.js";
 import { describe, personLink, TIMELINE_COLUMNS, timelineRow } from "../../ui/visits.js";
 import recentSessions from "./recent.js";
 
@@ -56,7 +57,7 @@ export default function sessionView(page, signal) {
           "div",
           "split",
           h("section", "card grow", replay.content),
-          timeline(events, replay, loading),
+          timeline(events, replay, summary.has_spans, loading),
           detailsPanel(loading),
         ),
       ];
@@ -99,8 +100,8 @@ const cannotPlay = (reason) => empty("This replay cannot be played", reason);
 /** Clicks and the lines of rrweb's console plugin are part of the recording, and have no details. @param {Row} event */
 const isStored = (event) => event._seq !== undefined;
 
-/** @param {Row[]} events by time @param {Replay} replay @param {AbortSignal} signal */
-function timeline(events, { player, hasTabs }, signal) {
+/** @param {Row[]} events by time @param {Replay} replay @param {boolean} hasSpans @param {AbortSignal} signal */
+function timeline(events, { player, hasTabs }, hasSpans, signal) {
   const start = player?.recording.start ?? events[0]?.time;
   const errors = events.filter(isError);
   const userEvents = events.filter(({ event_type }) => ["track", "page", "click"].includes(event_type));
@@ -184,6 +185,7 @@ function timeline(events, { player, hasTabs }, signal) {
         traceLink(first),
       ),
     list,
+    !hasSpans && backendUnknown("this session"),
     actions,
   );
 }

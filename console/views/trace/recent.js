@@ -10,8 +10,11 @@ import { heading, muted, swatch, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
+import { leftOut } from "../../ui/unseen.js";
 
 /** @import { Row } from "../../lib/api.js" */
+
+const TRACES_MAX = 100;
 
 /** @type {import("../../main.js").View} */
 export default function recentTraces(page, signal) {
@@ -34,8 +37,8 @@ export default function recentTraces(page, signal) {
         sort,
         whole: `${!param("match")}`,
         ...bounds(currentRange()),
+        limit: `${param("first") ? 1 : TRACES_MAX}`,
       });
-      if (param("first")) query.set("limit", "1");
       /** @type {Row[]} */
       const traces = await json(`search/traces?${query}`, { signal: loading });
       if (traces.length === 0) return nothing("traces", "event_type = 'trace'", loading);
@@ -44,6 +47,7 @@ export default function recentTraces(page, signal) {
       return [
         heading(
           traces.length === 1 ? "1 trace" : `The ${count(traces.length)} ${sort} traces`,
+          traces.length === TRACES_MAX && leftOut(sort === "newest" ? "Older ones" : "Faster ones"),
           byMatch && muted("Sorted by their longest matching span"),
         ),
         traceTable(traces),

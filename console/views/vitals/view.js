@@ -15,6 +15,7 @@ import { button, card, heading, linkButton, muted, toolbar } from "../../ui/part
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
+import { leftOut } from "../../ui/unseen.js";
 import { format, measure, panelOf, RATINGS, rate, TITLES } from "./measures.js";
 
 /** @import { Measure, Report } from "./measures.js" */
@@ -123,7 +124,7 @@ function breakdown(title, field, { groups, is_truncated }) {
   return card(
     heading(
       `By ${title.toLowerCase()}`,
-      muted(is_truncated ? `The ${groups.length} with the most samples` : "75th percentile and samples"),
+      is_truncated ? leftOut("Those with fewer samples") : muted("75th percentile and samples"),
     ),
     table(
       rows,

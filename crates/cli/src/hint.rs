@@ -1,6 +1,7 @@
 //! Suggestions: commands that can be pasted into a shell, and names similar to a mistyped one.
 
 use watershed_client::Client;
+use watershed_reports::Population;
 
 use crate::{out, text};
 
@@ -77,6 +78,16 @@ pub(crate) fn did_you_mean<'a>(typed: &str, names: impl Iterator<Item = &'a str>
         .map_or_else(String::new, |(_, name)| {
             format!("; did you mean {}?", text::plain(name))
         })
+}
+
+/// Prints the note of an empty report, and whether the tenant has the events that it is made of.
+pub(crate) async fn nothing(client: &Client, note: &str, population: Population) {
+    out::print_note(note);
+    let sql = population.newest_sql();
+    let newest = tokio::time::timeout(Population::DEADLINE, client.query_as::<(i64,)>(&sql, ()));
+    if let Ok(Ok(rows)) = newest.await {
+        out::print_note(&population.explain(rows.first().map(|row| row.0)));
+    }
 }
 
 /// Explains an empty result: which of the `wanted` event names do not exist, and which do.

@@ -8,7 +8,7 @@ use arrow::array::{ArrayRef, RecordBatch, StringArray};
 use clap::{Args, ValueEnum};
 use watershed_protocols::Csv;
 
-use crate::out::Failure;
+use crate::out::{self, Failure};
 use crate::{hint, text};
 use pager::Output;
 
@@ -184,4 +184,17 @@ pub(crate) fn print_texts<const N: usize>(
     let mut printer = Printer::new(layout);
     printer.batch(&RecordBatch::try_from_iter(columns).map_err(anyhow::Error::from)?)?;
     printer.end()
+}
+
+/// The same, with a note for people if there are no rows.
+pub(crate) fn print_list<const N: usize>(
+    layout: Layout,
+    names: [&str; N],
+    rows: &[[String; N]],
+    if_empty: &str,
+) -> Result<(), Failure> {
+    if rows.is_empty() && layout.is_for_people() {
+        out::print_note(if_empty);
+    }
+    print_texts(layout, names, rows)
 }

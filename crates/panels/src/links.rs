@@ -149,7 +149,11 @@ impl Query {
 }
 
 fn named(event: &str) -> Option<String> {
-    (!matches!(event, "" | "*")).then(|| term("event_name", Some(event)))
+    match event {
+        "" => None,
+        "*" => Some(term("is_product_event", Some("true"))),
+        name => Some(term("event_name", Some(name))),
+    }
 }
 
 /// Writes the values of variables into a search. A term whose variable is empty matches any value.

@@ -3,6 +3,7 @@
 mod changes;
 mod marks;
 pub(crate) mod sql;
+mod status;
 mod successors;
 
 use std::collections::BTreeMap;
@@ -64,6 +65,10 @@ struct Group {
     /// The number of persons that its events name, or else other events of their traces.
     #[serde(skip_serializing_if = "Option::is_none")]
     persons: Option<i64>,
+    /// Whether some of its events name no person, and neither do their traces. More than `persons` may
+    /// then be affected, and 0 means unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    has_unknown_persons: Option<bool>,
 }
 
 /// The most frequent groups of a selection.
@@ -73,7 +78,7 @@ pub struct ErrorGroups {
     axis: Axis,
     /// Up to 500, the most frequent first.
     groups: Vec<Group>,
-    /// Whether there were more, before `status` was applied.
+    /// Whether there were more.
     is_truncated: bool,
 }
 
@@ -85,8 +90,7 @@ pub struct ErrorDetails {
     #[serde(flatten)]
     group: Group,
     /// Up to 20 affected persons.
-    #[schemars(with = "Vec<String>")]
-    person_ids: Vec<Value>,
+    person_ids: Vec<String>,
     /// The three most frequent values of `browser_name`, `http_route`, `resource_ns` and `service_version`,
     /// whatever the search.
     places: Vec<Place>,
@@ -136,6 +140,22 @@ struct Figure {
     value: i64,
 }
 
+/// The persons of a group.
+#[derive(Deserialize)]
+struct Affected {
+    /// A fingerprint, or one of the persons.
+    name: Option<String>,
+    persons: i64,
+    has_unknown: bool,
+}
+
+impl Group {
+    fn set_persons(&mut self, affected: Option<&Affected>) {
+        self.persons = Some(affected.map_or(0, |it| it.persons));
+        self.has_unknown_persons = Some(affected.is_none_or(|it| it.has_unknown));
+    }
+}
+
 impl Marks {
     fn merged_into(&self, group: &str) -> Vec<String> {
         let merged = self.merged().filter(|(_, into)| *into == group);
@@ -183,20 +203,27 @@ impl Reader {
         counts_persons: bool,
     ) -> Result<ErrorGroups, QueryError> {
         let mut sql = Statements::new(selection, marks, self.engine.placeholders())?;
+        if let Some(status) = status {
+            sql.listed = Box::pin(self.has_status(&sql, status)).await?;
+        }
         let mut rows = self.error_rows(&sql, None, GROUPS_MAX + 1).await?;
         let is_truncated = rows.len() > GROUPS_MAX;
         rows.truncate(GROUPS_MAX);
         let mut groups = self.groups(&sql, rows).await?;
+        // A group may have returned meanwhile.
         groups.retain(|group| status.is_none_or(|status| status == group.status));
         if counts_persons && !groups.is_empty() {
             let all = Vec::from_iter(groups.iter().map(|group| group.fingerprint.as_str()));
             let affected = self.affected(&mut sql, &all).await?;
             let statement = format!(
-                "SELECT fingerprint, count(DISTINCT who) AS value FROM ({affected}) GROUP BY 1"
+                "SELECT fingerprint AS name, count(who) AS persons, count(*) > count(who) AS has_unknown
+                 FROM (SELECT DISTINCT fingerprint, who FROM ({affected})) GROUP BY 1"
             );
-            let persons = self.figures(Some(statement)).await?;
+            let rows: Vec<Affected> = self.select(statement).await?;
             for group in &mut groups {
-                group.persons = Some(persons.get(&group.fingerprint).copied().unwrap_or(0));
+                let name = Some(&group.fingerprint);
+                let own = rows.iter().find(|row| row.name.as_ref() == name);
+                group.set_persons(own);
             }
         }
         Ok(ErrorGroups {
@@ -231,17 +258,14 @@ impl Reader {
         let affected = self.affected(&mut sql, &[&group.fingerprint]).await?;
         // A condition on `who` would reach the scan, and miss its states.
         let statement = format!(
-            "SELECT who, count(who) OVER () AS total
+            "SELECT who AS name, count(who) OVER () AS persons, bool_or(who IS NULL) OVER () AS has_unknown
              FROM (SELECT DISTINCT who FROM ({affected})) ORDER BY 1 NULLS LAST LIMIT 20"
         );
-        let persons: Vec<Value> = self.select(statement).await?;
-        group.persons = persons.first().map_or(Some(0), |row| row["total"].as_i64());
+        let persons: Vec<Affected> = self.select(statement).await?;
+        group.set_persons(persons.first());
         Ok(Some(ErrorDetails {
             axis: selection.axis(),
-            person_ids: persons
-                .iter()
-                .filter_map(|row| row.get("who").cloned())
-                .collect(),
+            person_ids: persons.into_iter().filter_map(|row| row.name).collect(),
             places: self.select(sql.places(&group.fingerprint)).await?,
             occurrences: self.occurrences(&sql, &group.fingerprint).await?,
             group,
@@ -275,8 +299,8 @@ impl Reader {
         Box::pin(self.error(&moved, marks, &last.fingerprint)).await
     }
 
-    /// SQL for the persons of some groups. Narrows the statements to their times, which the states have,
-    /// so that a brief error costs only its slices.
+    /// SQL for the persons `who` of some groups, with null for an unknown one. Narrows the statements to
+    /// their times, which the states have, so that a brief error costs only its slices.
     async fn affected(
         &self,
         sql: &mut Statements<'_>,
@@ -294,11 +318,12 @@ impl Reader {
         if extent.has_unnamed {
             let unnamed = sql.unnamed(groups);
             let statement = format!(
-                "SELECT DISTINCT trace AS id FROM ({unnamed}) LIMIT {}",
+                "SELECT DISTINCT trace AS id FROM ({unnamed}) WHERE trace IS NOT NULL LIMIT {}",
                 TRACES_MAX + 1
             );
             let traces = self.ids(statement).await?;
             let join = match traces.len() {
+                // Then `trace` is null in all rows.
                 0 => None,
                 1..=TRACES_MAX => Some(format!(
                     "trace_id IN ({})",
@@ -307,9 +332,12 @@ impl Reader {
                 _ => Some("true".to_owned()),
             }
             .map(|condition| sql.join_persons(&condition));
-            all.extend(join.map(|join| {
-                format!("SELECT fingerprint, other AS who FROM ({unnamed}) AS reports {join}")
-            }));
+            all.push(match join {
+                Some(join) => {
+                    format!("SELECT fingerprint, other AS who FROM ({unnamed}) AS reports {join}")
+                }
+                None => format!("SELECT fingerprint, trace AS who FROM ({unnamed})"),
+            });
         }
         Ok(all.join(" UNION ALL "))
     }
@@ -374,15 +402,8 @@ impl Reader {
         let names = Vec::from_iter(rows.iter().flat_map(Row::names));
         let statement = sql.extreme("min", &names, from_us - LOOKBACK_US, until_us);
         let firsts = self.figures(Some(statement)).await?;
-        let resolved = rows.iter().filter_map(|row| {
-            let mark = marks.of(&row.fingerprint)?;
-            (mark.status == ErrorStatus::Resolved).then_some((row.fingerprint.as_str(), mark.at_us))
-        });
-        let (resolved, times): (Vec<_>, Vec<_>) = resolved.unzip();
-        let end_us = to_us.max(chrono::Utc::now().timestamp_micros());
-        let since =
-            |at_us: i64| sql.extreme("max", &resolved, at_us.max(from_us - LOOKBACK_US), end_us);
-        let lasts = self.figures(times.into_iter().min().map(since)).await?;
+        let names = Vec::from_iter(rows.iter().map(|row| row.fingerprint.as_str()));
+        let regressed = self.regressed(sql, &names).await?;
         let group = |row: Row| {
             let name = &row.fingerprint;
             let earlier = row.names().filter_map(|name| firsts.get(name).copied());
@@ -401,12 +422,10 @@ impl Reader {
                 first_seen: time(first_us),
                 last_seen: time(row.last_us),
                 is_new: first_us >= from_us,
-                status: match (mark, lasts.get(name)) {
-                    (Some(mark), Some(last_us)) if *last_us > mark.at_us => ErrorStatus::Regressed,
-                    _ => mark.map(|mark| mark.status).unwrap_or_default(),
-                },
+                status: marks.status(name, &regressed),
                 status_changed_at: mark.map(|mark| time(mark.at_us)),
                 persons: None,
+                has_unknown_persons: None,
                 fingerprint: row.fingerprint,
             }
         };

@@ -19,6 +19,7 @@ pub mod measures;
 pub mod outliers;
 pub mod patterns;
 pub mod people;
+mod population;
 pub mod prepared;
 mod reader;
 pub mod sample;
@@ -29,5 +30,6 @@ pub mod whole;
 
 pub use analytics::Analytics;
 pub use analytics::facets::{FacetsRequest, FacetsResponse};
+pub use population::Population;
 pub use reader::Reader;
 pub use selection::{Selection, time};

@@ -11,7 +11,8 @@ use crate::errors::sql::{self as errors, Packing};
 use crate::services::REQUESTS;
 use crate::vitals;
 
-const MARKS_MAX: usize = 100;
+/// The most rows of [`releases`].
+pub const MARKS_MAX: usize = 100;
 /// The fields that name a service.
 pub const SERVICE_FIELDS: [&str; 3] = ["service_name", "service_namespace", "resource_ns"];
 

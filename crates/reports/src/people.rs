@@ -15,7 +15,8 @@ const IDS_MAX: usize = 200;
 const WHO_BYTES_MAX: usize = 1_024;
 /// The numbers of the newest events in which the listed persons are looked for first.
 const NEWEST_EVENTS: [usize; 2] = [1_000, 10_000];
-const ERRORS: &str = "count(*) FILTER (WHERE is_error) AS errors";
+const ERRORS: &str =
+    "count(*) FILTER (WHERE is_error) AS errors, bool_or(event_type = 'trace') AS has_spans";
 
 /// The persons of a list.
 #[derive(Debug)]
@@ -35,6 +36,8 @@ pub struct Persons {
     persons: Vec<Person>,
     /// All in the range. With `who` or `total=false`, those in the list.
     total: u64,
+    /// Whether there are more than those listed, or may be if they were not counted.
+    is_truncated: bool,
 }
 
 /// The figures of a person.
@@ -51,6 +54,8 @@ struct Person {
     product_events: u64,
     /// The events with `is_error`, and the person's traces with an exception that names no person.
     errors: u64,
+    /// Whether a span names the person. If none does, `errors` may lack those of the backend.
+    has_spans: bool,
 }
 
 /// The figures of all events of a session.
@@ -73,6 +78,8 @@ pub struct Session {
     events: u64,
     /// The events with `is_error`.
     errors: u64,
+    /// Whether a span has its id. If none has, the requests and errors of the backend are unknown.
+    has_spans: bool,
     /// Whether it has a replay.
     recorded: bool,
 }
@@ -155,15 +162,19 @@ impl Reader {
             "SELECT person_id, max(timestamp) AS last_seen, count(DISTINCT session_id) AS sessions,
                bool_or(is_user) AS is_identified, count(*) FILTER (WHERE is_product_event) AS product_events, count(DISTINCT trace) + {ERRORS}
              FROM (SELECT DISTINCT trace FROM ({failed})) AS failed RIGHT JOIN (
-               SELECT person_id, timestamp, session_id, trace_id, is_product_event, is_error,
+               SELECT person_id, timestamp, session_id, trace_id, event_type, is_product_event, is_error,
                  (person_id = anonymous_id) IS NOT TRUE OR (person_id = actor_id) IS TRUE AS is_user
                FROM events WHERE {events} AND person_id IN ({})) AS own ON trace = trace_id
              GROUP BY 1 ORDER BY person_id = {exact} DESC, last_seen DESC, person_id",
             list(ids.iter().map(String::as_str))
         );
         let persons: Vec<Person> = self.select(sql).await?;
-        let total = total.map_or(persons.len() as u64, |total| total.n);
-        Ok(Persons { persons, total })
+        let (listed, total) = (persons.len() as u64, total.map(|total| total.n));
+        Ok(Persons {
+            persons,
+            total: total.unwrap_or(listed),
+            is_truncated: total.map_or(ids.len() == LISTED_MAX, |total| total > listed),
+        })
     }
 
     /// Reads more of the range only while its end has too few.
@@ -206,9 +217,12 @@ impl Reader {
         self.ids(sql).await
     }
 
-    /// The most recently active sessions that match the search as a whole.
+    /// The most recently active sessions that match the search as a whole, and whether there may be more.
     #[boxed]
-    pub async fn find_sessions(&self, selection: &Selection) -> Result<Vec<Session>, QueryError> {
+    pub async fn find_sessions(
+        &self,
+        selection: &Selection,
+    ) -> Result<(Vec<Session>, bool), QueryError> {
         let Selection { from_us, to_us, .. } = *selection;
         let events = match whole::condition(
             "session_id",
@@ -222,7 +236,8 @@ impl Reader {
             "SELECT session_id AS id, max(timestamp) AS active FROM events WHERE session_id IS NOT NULL AND {events}
              GROUP BY 1 ORDER BY active DESC LIMIT {LISTED_MAX}"
         );
-        self.sessions(&self.ids(sql).await?).await
+        let ids = self.ids(sql).await?;
+        Ok((self.sessions(&ids).await?, ids.len() == LISTED_MAX))
     }
 
     /// The sessions with these ids, the newest first.

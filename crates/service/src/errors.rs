@@ -65,7 +65,7 @@ impl Service {
         Ok(details)
     }
 
-    /// The groups that a rule for errors reports.
+    /// The groups that a rule for errors reports, and a warning if it may miss some.
     pub(crate) async fn changed_errors(
         &self,
         caller: &Caller,
@@ -73,7 +73,7 @@ impl Service {
         frame: &Frame,
         wanted: ErrorChange,
         known: &KnownErrors,
-    ) -> Result<Vec<Sample>, Refusal> {
+    ) -> Result<(Vec<Sample>, Option<String>), Refusal> {
         let selection = &Selection {
             search: search.to_owned(),
             from_us: frame.from_us + 1,

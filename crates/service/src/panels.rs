@@ -16,7 +16,7 @@ use watershed_access::{Access, Caller, Refusal};
 use watershed_memory::{Purpose, request};
 use watershed_panels::{Display, Labels, PANELS_MAX, Panel, QueryKind, check_variable, panel_list};
 use watershed_query::Frame;
-use watershed_reports::measures;
+use watershed_reports::measures::{self, MARKS_MAX};
 
 use crate::objects::mistake;
 use crate::{Selection, Service, TimeRange, to_json_within_limits};
@@ -32,6 +32,7 @@ const BOUNDS: Bounds = Bounds {
     label_bytes_max: usize::MAX,
 };
 const TABLE_ROWS_MAX: usize = 500;
+const EVENTS_MAX: usize = 50;
 const BUCKETS_MAX: i64 = 150;
 const STEPS_S: [i64; 15] = [
     1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1_800, 3_600, 10_800, 21_600, 43_200,
@@ -202,7 +203,7 @@ impl Service {
         };
         let shape = match (panel.display, &kind) {
             (Display::Table | Display::Events, QueryKind::Sql(sql)) => {
-                return self.listed(caller, sql, frame, data).await;
+                return self.listed(caller, sql, frame, TABLE_ROWS_MAX, data).await;
             }
             (Display::Events, _) => {
                 let condition = series::condition(caller, &data.events, &Labels::new())?;
@@ -213,9 +214,10 @@ impl Service {
                     condition
                 };
                 let sql = format!(
-                    "SELECT {EVENT_COLUMNS} FROM events WHERE {condition} ORDER BY timestamp DESC LIMIT 50"
+                    "SELECT {EVENT_COLUMNS} FROM events WHERE {condition} ORDER BY timestamp DESC LIMIT {}",
+                    EVENTS_MAX + 1
                 );
-                return self.listed(caller, &sql, frame, data).await;
+                return self.listed(caller, &sql, frame, EVENTS_MAX, data).await;
             }
             (Display::Number, _) => Shape::Single,
             (Display::Table, _) => Shape::Totals,
@@ -245,6 +247,10 @@ impl Service {
             .await?;
         (data.series, data.step_ms, data.warnings) = (found.series, found.step_ms, found.warnings);
         data.keep_largest(found.series_left_out);
+        (data.warnings).extend(found.missing_events.iter().map(analytics::warning));
+        if data.releases.len() == MARKS_MAX {
+            (data.warnings).push(format!("only the newest {MARKS_MAX} releases are marked"));
+        }
         for series in &mut data.series {
             request::check()?;
             series.events = panel
@@ -259,9 +265,10 @@ impl Service {
         caller: &Caller,
         sql: &str,
         frame: Frame,
+        rows_max: usize,
         mut data: Data,
     ) -> Result<Data, Refusal> {
-        let table = self.framed_json(caller, sql, frame, TABLE_ROWS_MAX).await?;
+        let table = self.framed_json(caller, sql, frame, rows_max).await?;
         let warning = || format!("only the first {} rows are shown", table.rows);
         data.warnings.extend(table.is_cut.then(warning));
         (data.columns, data.rows) = (table.columns, Some(table.json));

@@ -106,17 +106,17 @@ impl Service {
         .await
     }
 
-    /// The sessions with these ids, or else those of the selection.
+    /// The sessions with these ids, or else those of the selection; and whether there may be more.
     #[boxed]
     pub async fn sessions(
         &self,
         caller: &Caller,
         selection: &Selection,
         ids: Option<&[String]>,
-    ) -> Result<Vec<SessionSummary>, Refusal> {
+    ) -> Result<(Vec<SessionSummary>, bool), Refusal> {
         let run = |reader: Reader| async move {
             match ids {
-                Some(ids) => reader.sessions(ids).await,
+                Some(ids) => reader.sessions(ids).await.map(|all| (all, false)),
                 None => reader.find_sessions(selection).await,
             }
         };

@@ -69,7 +69,8 @@ impl Service {
         Reading::new(self, caller).respond(move || encode(map))
     }
 
-    /// The newest or slowest traces, as JSON. If `is_whole`, different events may meet the terms of the search.
+    /// The newest or slowest traces as JSON, and whether there may be more. If `is_whole`, different events
+    /// may meet the terms of the search.
     #[boxed]
     pub async fn trace_list(
         &self,
@@ -78,7 +79,7 @@ impl Service {
         is_whole: bool,
         sort: Sort,
         limit: Option<u32>,
-    ) -> Result<Bytes, Refusal> {
+    ) -> Result<(Bytes, bool), Refusal> {
         if is_whole {
             scope = whole::traces(scope).map_err(|error| Refusal::Invalid(error.to_string()))?;
         }
@@ -88,11 +89,12 @@ impl Service {
         let summaries = reading.table(listing.summary_sql(&picked)).await?;
         let mut traces = listing.traces(&picked, &summaries);
         let spans = reading.table(listing.skew_sql(&traces)).await?;
+        let is_full = listing.is_full(&picked);
         let finish = move || {
             listing.finish(&mut traces, &spans);
             json(&traces)
         };
-        reading.respond(finish)
+        Ok((reading.respond(finish)?, is_full))
     }
 
     /// A trace as a tree in JSON. Each row has these columns of its event.

@@ -97,6 +97,12 @@ impl Listing {
         }
     }
 
+    /// Whether the picked traces have reached the limit.
+    #[must_use]
+    pub fn is_full(&self, picked: &Table) -> bool {
+        picked.row_count() >= self.limit as usize
+    }
+
     /// The spans of these traces, up to an hour outside the range.
     fn spans_of<'a>(&self, ids: impl Iterator<Item = &'a str>) -> Option<String> {
         let ids: Vec<_> = ids.map(literal).collect();

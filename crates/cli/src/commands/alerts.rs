@@ -178,12 +178,13 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
                     ]
                 }));
             }
-            render::print_texts(
+            render::print_list(
                 layout,
                 [
                     "group", "rule", "kind", "state", "alerts", "health", "problems",
                 ],
                 &rows,
+                "no rule watches this tenant; add the first ones with:  watershed alerts init",
             )
         }
         Action::Apply { files, target } => {
@@ -262,18 +263,16 @@ fn print_test(response: &TestRulesResponse, layout: Layout) -> Result<(), Failur
             }));
         }
     }
-    if rows.is_empty() {
-        out::print_note("no rule would have fired");
-    } else {
-        render::print_texts(
-            layout,
-            ["rule", "fired", "resolved", "value", "labels"],
-            &rows,
-        )?;
-    }
     let failed = response.rules.iter().filter(|rule| !rule.error.is_empty());
-    match Vec::from_iter(failed.map(|rule| format!("{}: {}", rule.name, rule.error))) {
-        errors if errors.is_empty() => Ok(()),
-        errors => Err(anyhow::anyhow!(errors.join("; ")).into()),
+    let errors = Vec::from_iter(failed.map(|rule| format!("{}: {}", rule.name, rule.error)));
+    if !rows.is_empty() {
+        let names = ["rule", "fired", "resolved", "value", "labels"];
+        render::print_texts(layout, names, &rows)?;
+    } else if errors.is_empty() {
+        out::print_note("no rule would have fired");
     }
+    if errors.is_empty() {
+        return Ok(());
+    }
+    Err(anyhow::anyhow!(errors.join("; ")).into())
 }

@@ -100,10 +100,11 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
                         rfc3339(object.updated_at_ms),
                     ]
                 });
-            render::print_texts(
+            render::print_list(
                 layout,
                 ["name", "title", "panels", "updated"],
                 &Vec::from_iter(rows),
+                "no dashboards are saved; add some with:  watershed dashboards apply",
             )
         }
         Action::Get { name, target } => {

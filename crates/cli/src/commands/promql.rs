@@ -5,11 +5,12 @@ use std::time::{Duration, SystemTime};
 use arrow::array::AsArray as _;
 use clap::Args;
 use futures::TryStreamExt as _;
+use watershed_reports::Population;
 
-use crate::Target;
 use crate::out::{self, Failure};
 use crate::render::{Layout, Printer};
 use crate::time::{self, Time};
+use crate::{Target, hint};
 
 pub(crate) const EXAMPLES: &str = "Examples:
   watershed promql 'count by (__name__) ({__name__=~\".+\"})'
@@ -87,7 +88,7 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
         out::print_note(&format!("warning: {warning}"));
     }
     if printer.rows == 0 {
-        out::print_note("no samples");
+        hint::nothing(&client, "no samples", Population::METRICS).await;
     }
     Ok(())
 }

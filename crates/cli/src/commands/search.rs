@@ -4,11 +4,12 @@ use arrow::array::AsArray as _;
 use clap::Args;
 use futures::TryStreamExt as _;
 use watershed_client::Search;
+use watershed_reports::Population;
 
-use crate::Target;
 use crate::out::{self, Failure};
 use crate::render::{Layout, Printer};
 use crate::time::Time;
+use crate::{Target, hint};
 
 pub(crate) const EXAMPLES: &str = "Examples:
   watershed search 'level:>=warn timeout' --since 1h
@@ -58,7 +59,8 @@ pub(crate) async fn run(mut flags: Flags) -> Result<(), Failure> {
         limit: Some(flags.limit),
         after: flags.after,
     };
-    let mut batches = flags.target.connect().await?.search(&search).await?;
+    let client = flags.target.connect().await?;
+    let mut batches = client.search(&search).await?;
     let (mut printer, mut cursor) = (Printer::new(flags.layout), None);
     while !printer.is_closed()
         && let Some(batch) = batches.try_next().await?
@@ -73,7 +75,7 @@ pub(crate) async fn run(mut flags: Flags) -> Result<(), Failure> {
     }
     printer.end()?;
     match cursor {
-        None => out::print_note("no events match"),
+        None => hint::nothing(&client, "no events match", Population::EVENTS).await,
         Some(cursor) if printer.rows == flags.limit as usize => {
             out::print_note(&format!("for older events, add --after {cursor}"));
         }

@@ -4,13 +4,14 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Float64Array, RecordBatch, StringArray};
 use clap::Args;
+use watershed_reports::Population;
 use watershed_reports::services::{self, Group, Report};
 use watershed_traces::{Figures, Scope, Table};
 
-use crate::Target;
 use crate::out::{self, Failure};
 use crate::render::{Layout, Printer};
 use crate::time::Time;
+use crate::{Target, hint};
 
 pub(crate) const EXAMPLES: &str = "Examples:
   watershed services
@@ -56,12 +57,8 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     scope.service = flags.service.unwrap_or_default();
     scope.environment = flags.environment.unwrap_or_default();
     scope.search = flags.search.unwrap_or_default();
-    let bins = flags
-        .target
-        .connect()
-        .await?
-        .query(&services::sql(&scope))
-        .await?;
+    let client = flags.target.connect().await?;
+    let bins = client.query(&services::sql(&scope)).await?;
     let report = Table::new(bins).and_then(|table| Report::of(&scope, &table));
     let report = report.map_err(anyhow::Error::from)?;
     let batch = batch(&scope, &report.groups, flags.layout.is_for_people())?;
@@ -69,10 +66,10 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     printer.batch(&batch)?;
     printer.end()?;
     if report.groups.is_empty() {
-        out::print_note("no requests in this time range");
+        hint::nothing(&client, "no requests match", Population::REQUESTS).await;
     } else if report.groups_omitted > 0 {
         out::print_note(&format!(
-            "{} less busy rows are left out",
+            "{} less busy rows are left out; to see them, add --search",
             report.groups_omitted
         ));
     }

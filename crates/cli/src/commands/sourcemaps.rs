@@ -104,12 +104,13 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
                     rfc3339(map.uploaded_at_ms),
                 ]
             });
-            render::print_texts(
+            render::print_list(
                 layout,
                 [
                     "release", "service", "script", "debug_id", "bytes", "uploaded",
                 ],
                 &Vec::from_iter(rows),
+                "no source maps match; add some with:  watershed sourcemaps upload",
             )
         }
         Action::Delete {

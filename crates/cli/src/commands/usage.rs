@@ -76,6 +76,13 @@ pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     printer.batch(&RecordBatch::try_from_iter(columns).map_err(anyhow::Error::from)?)?;
     printer.end()?;
     warnings.iter().for_each(|warning| out::print_note(warning));
+    match printer.rows {
+        0 if flags.largest => {
+            out::print_note("no attributes, log lines or metrics in the last 24 hours");
+        }
+        0 => out::print_note("no events in these days; for earlier ones, add --since"),
+        _ => {}
+    }
     Ok(())
 }
 
@@ -138,6 +145,9 @@ fn usage_columns(rows: &[UsageRow], by: &str, is_for_people: bool) -> Columns {
 
 async fn largest(client: &Client, is_for_people: bool) -> Result<Columns, Failure> {
     let found = client.largest().await?;
+    if found.share < 1.0 {
+        out::print_note("the figures are estimated from a sample");
+    }
     let lists = [
         ("attribute", found.attributes),
         ("log pattern", found.patterns),

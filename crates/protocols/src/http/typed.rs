@@ -6,8 +6,8 @@ use axum::body::Body;
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use http::StatusCode;
 use http::request::Parts;
+use http::{HeaderValue, StatusCode};
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -171,6 +171,28 @@ impl<Form> IntoResponse for Typed<Form> {
 impl<Form: Part> Part for Typed<Form> {
     fn describe(draft: &mut Draft<'_>) {
         Form::describe(draft);
+    }
+}
+
+/// The form of an array of JSON that has a limit. An object says in a member that it is cut off.
+pub(super) struct Capped<T>(PhantomData<T>);
+
+const TRUNCATED: &str = "x-truncated";
+
+impl<T> Typed<Capped<T>> {
+    pub(super) fn capped(mut response: Response, is_full: bool) -> Self {
+        if is_full {
+            (response.headers_mut()).insert(TRUNCATED, HeaderValue::from_static("true"));
+        }
+        Self::new(response)
+    }
+}
+
+impl<T: JsonSchema> Part for Capped<T> {
+    fn describe(draft: &mut Draft<'_>) {
+        Json::<Vec<T>>::describe(draft);
+        let about = "`true` if the list has reached its limit, so that more may match.";
+        draft.header(TRUNCATED, about);
     }
 }
 

@@ -14,6 +14,7 @@ use crate::whole::MARGIN_US;
 use crate::{Reader, Selection};
 
 const KNOWN_MAX: usize = 10_000;
+const EXAMINED_MAX: usize = 2 * GROUPS_MAX;
 
 /// Fingerprints that occurred before an earlier window, so that the past is searched once for each.
 #[derive(Default)]
@@ -21,7 +22,7 @@ pub struct KnownErrors(Mutex<BTreeSet<String>>);
 
 impl Reader {
     /// A sample for each such group among the events of a search that rules see in a frame. Its value is
-    /// the number of occurrences.
+    /// the number of occurrences. The warning says if rare groups were left out.
     #[boxed]
     pub async fn changed_errors(
         &self,
@@ -30,11 +31,15 @@ impl Reader {
         marks: &Marks,
         wanted: ErrorChange,
         known: &KnownErrors,
-    ) -> Result<Vec<Sample>, QueryError> {
+    ) -> Result<(Vec<Sample>, Option<String>), QueryError> {
         let ranges = [0, MARGIN_US]
             .map(|margin| frame.seen_sql(selection.from_us - margin, selection.to_us + margin));
         let sql = Statements::within(selection, marks, self.engine.placeholders(), ranges)?;
-        let rows = self.error_rows(&sql, None, 2 * GROUPS_MAX).await?;
+        let mut rows = self.error_rows(&sql, None, EXAMINED_MAX + 1).await?;
+        let warning = (rows.len() > EXAMINED_MAX).then(|| {
+            format!("only the {EXAMINED_MAX} most frequent error groups of the window were examined; narrow the search")
+        });
+        rows.truncate(EXAMINED_MAX);
         let is_unknown = |row: &&Row| !row.names().any(|name| known.0.lock().contains(name));
         let mut unknown = Vec::from_iter(rows.iter().filter(is_unknown).flat_map(Row::names));
         unknown.retain(|_| wanted != ErrorChange::Returned);
@@ -77,7 +82,7 @@ impl Reader {
             known.clear();
         }
         known.extend(older);
-        Ok(samples)
+        Ok((samples, warning))
     }
 
     /// Those of the groups that rules have seen before a frame.

@@ -106,6 +106,11 @@ impl Marks {
         pairs.filter(|(name, group)| name != group)
     }
 
+    /// The groups that have a mark.
+    pub(super) fn marked(&self) -> impl Iterator<Item = &str> {
+        self.newest.keys().map(String::as_str)
+    }
+
     pub(super) fn of(&self, group: &str) -> Option<&Mark> {
         self.stored.get(self.newest.get(group)?)
     }

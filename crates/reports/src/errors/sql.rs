@@ -229,6 +229,8 @@ pub(super) struct Statements<'a> {
     selected: String,
     /// The same events, by [`disjoint`].
     parts: Vec<String>,
+    /// The condition on `fingerprint` for the groups that compete for the list.
+    pub(super) listed: String,
 }
 
 impl<'a> Statements<'a> {
@@ -257,6 +259,7 @@ impl<'a> Statements<'a> {
             placeholders,
             selected: in_range(condition(&terms, &times)),
             parts: disjoint(terms, &times).into_iter().map(in_range).collect(),
+            listed: "true".to_owned(),
         })
     }
 
@@ -306,11 +309,12 @@ impl<'a> Statements<'a> {
                array_slice(array_sort(array_agg(DISTINCT key3), 'ASC', 'NULLS LAST'), 1, 20) AS services,
                array_slice(array_sort(array_agg(DISTINCT key2), 'DESC', 'NULLS LAST'), 1, 20) AS releases,
                max(key1) AS without_stack, {} AS trend
-             FROM (SELECT *, {} AS bucket FROM occurrences)
+             FROM (SELECT *, {} AS bucket FROM occurrences) WHERE {}
              GROUP BY 1 ORDER BY {}2 DESC, 1 LIMIT {limit}",
             occurrences(&self.parts, &carried.map(str::to_owned), packing, &options),
             trend(),
             self.selection.bucket("last_us"),
+            self.listed,
             wanted.map_or_else(String::new, |name| format!("fingerprint = {name} DESC, ")),
         )
     }
@@ -411,10 +415,10 @@ impl<'a> Statements<'a> {
         )
     }
 
-    /// The traces of those that name no person, whatever the search.
+    /// The traces of those that name no person, whatever the search; null for those without one.
     pub(super) fn unnamed(&self, groups: &[&str]) -> String {
         format!(
-            "SELECT * FROM (SELECT {} AS fingerprint, trace FROM ({})) WHERE trace IS NOT NULL AND fingerprint IN ({})",
+            "SELECT * FROM (SELECT {} AS fingerprint, trace FROM ({})) WHERE fingerprint IN ({})",
             group_of(self.marks),
             unnamed(self.placeholders, &self.range()),
             list(groups.iter().copied())
@@ -424,7 +428,7 @@ impl<'a> Statements<'a> {
     /// SQL that joins a column `trace` with the persons `other` of its events that meet a condition.
     pub(super) fn join_persons(&self, condition: &str) -> String {
         format!(
-            "JOIN (SELECT trace_id, person_id AS other FROM events WHERE {} AND {condition}
+            "LEFT JOIN (SELECT trace_id, person_id AS other FROM events WHERE {} AND {condition}
                AND trace_id IS NOT NULL AND (actor_id IS NOT NULL OR anonymous_id IS NOT NULL)) AS known ON trace = trace_id",
             self.range()
         )
@@ -435,7 +439,7 @@ impl<'a> Statements<'a> {
         let all = self.parts.iter().map(|part| {
             format!(
                 "SELECT fingerprint, coalesce(own, other) AS who FROM (
-                   SELECT DISTINCT {} AS fingerprint, trace_id AS trace, person_id AS own FROM events WHERE {part} AND {}) AS reports LEFT {}",
+                   SELECT DISTINCT {} AS fingerprint, trace_id AS trace, person_id AS own FROM events WHERE {part} AND {}) AS reports {}",
                 group_of(self.marks),
                 self.of_groups(groups),
                 self.join_persons("true")

@@ -192,7 +192,7 @@ impl Evaluator {
                     &self.known_errors,
                 ))
                 .await
-                .map(|samples| (samples, Vec::new()));
+                .map(|(samples, warning)| (samples, Vec::from_iter(warning)));
             }
             (Source::Silent(lookback_ms), _) => {
                 let (by, search) = (

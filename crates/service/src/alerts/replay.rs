@@ -43,6 +43,8 @@ const PAST_BOUNDS: Bounds = Bounds {
 };
 /// The memory of a response, as a multiple of its encoded length.
 const RESPONSE_FACTOR: usize = 4;
+const NO_EVENTS: &str =
+    "it has seen no event in this range; if there should be some, check its search";
 
 impl Service {
     /// The alerts that the rules of a file would have had.
@@ -235,7 +237,23 @@ impl Replay {
                 has_warned = true;
             }
         }
-        if !test.alerts.is_empty() && self.has_imports(steps).await? {
+        // PromQL has no series also where a comparison is false.
+        let counted = past.as_ref().filter(|_| rule.query.promql.is_empty());
+        self.warn_of_events(counted, steps, test).await
+    }
+
+    /// Adds a warning if the result comes from no events at all, or may come from imported ones.
+    async fn warn_of_events(
+        &self,
+        counted: Option<&Found>,
+        steps: Steps,
+        test: &mut RuleTest,
+    ) -> Result<(), Refusal> {
+        let is_empty = |past: &Found| past.series.iter().all(|one| one.points.is_empty());
+        if test.alerts.is_empty() {
+            test.warnings
+                .extend(counted.is_some_and(is_empty).then(|| NO_EVENTS.to_owned()));
+        } else if self.has_imports(steps).await? {
             let warning = "imported events were counted as if they had arrived on time; live, they fire no rule";
             test.warnings.push(warning.to_owned());
         }

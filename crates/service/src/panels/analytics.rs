@@ -2,7 +2,7 @@
 
 use chrono::DateTime;
 use watershed_panels::Labels;
-use watershed_schema::proto::{CohortResponse, FunnelResponse, TrackResponse};
+use watershed_schema::proto::{CohortResponse, FunnelResponse, MissingEvent, TrackResponse};
 
 use super::series::Shape;
 use super::table::Points;
@@ -19,6 +19,14 @@ fn labels_of(by: &str, group: Option<&String>, more: Option<(&str, String)>) -> 
     pairs
         .map(|(name, value)| (name.to_owned(), value))
         .collect()
+}
+
+pub(super) fn warning(MissingEvent { name, nearest }: &MissingEvent) -> String {
+    let hint = (nearest.iter()).map(|nearest| format!("; did you mean {nearest:?}?"));
+    format!(
+        "no event in this time range is named {name:?}{}",
+        String::from_iter(hint)
+    )
 }
 
 pub(super) fn of_count(by: &str, response: &TrackResponse) -> Points {

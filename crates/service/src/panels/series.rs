@@ -9,6 +9,7 @@ use watershed_promql::{Steps, Value};
 use watershed_query::{Frame, PromQuery, search_condition, search_field};
 use watershed_reports::measures::{self, Times, grouping};
 use watershed_reports::time;
+use watershed_schema::proto::{Coverage, MissingEvent};
 
 use super::analytics::{of_cohorts, of_count, of_funnel};
 use super::table::{Bounds, Layout, Points, Table};
@@ -59,6 +60,8 @@ pub(crate) struct Found {
     pub(crate) warnings: Vec<String>,
     pub(crate) is_cut: bool,
     pub(crate) series_left_out: usize,
+    /// The names in an analysis that no event has.
+    pub(crate) missing_events: Vec<MissingEvent>,
 }
 
 impl From<Table> for Found {
@@ -79,6 +82,13 @@ impl From<Table> for Found {
 }
 
 impl Found {
+    fn with_missing(self, coverage: Option<Coverage>) -> Self {
+        Self {
+            missing_events: coverage.unwrap_or_default().missing_events,
+            ..self
+        }
+    }
+
     fn of(points: Points, step_ms: i64) -> Self {
         let series = points.into_iter().map(|(labels, points)| Series {
             labels,
@@ -252,16 +262,17 @@ impl Service {
                 )
             }
         };
-        let points = match self.analyze(caller, &question).await? {
-            Reply::Track(response) => of_count(&by, &response),
-            Reply::Funnel(response) => of_funnel(&by, &response, shape),
+        let is_panel = frame.window().is_none();
+        let (points, coverage) = match self.analysis(caller, &question, is_panel).await? {
+            Reply::Track(response) => (of_count(&by, &response), response.coverage),
+            Reply::Funnel(response) => (of_funnel(&by, &response, shape), response.coverage),
             Reply::Cohort(response) => {
                 step_ms *= i64::from(shape != Shape::Single);
-                of_cohorts(&by, &response, shape)
+                (of_cohorts(&by, &response, shape), response.coverage)
             }
-            _ => Points::new(),
+            _ => (Points::new(), None),
         };
-        Ok(Found::of(points, step_ms))
+        Ok(Found::of(points, step_ms).with_missing(coverage))
     }
 
     pub(crate) async fn series_of_measure(

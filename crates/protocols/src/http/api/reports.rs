@@ -1,13 +1,14 @@
 //! Outliers, web vitals, and the lists of persons and sessions.
 
 use axum::extract::State;
+use axum::response::IntoResponse as _;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use watershed_service::{Outliers, Persons, PersonsWanted, SessionSummary, TimeRange, WebVitals};
 
 use crate::http::answer::Json;
 use crate::http::openapi::{Route, get, post, tagged};
-use crate::http::typed::{ApiError, InQuery, JsonBody};
+use crate::http::typed::{ApiError, Capped, InQuery, JsonBody, Typed};
 use crate::http::{Authenticated, Context};
 
 pub(super) fn routes() -> Vec<Route> {
@@ -58,7 +59,7 @@ macro_rules! request {
 request!(OutliersRequest {
     /// A search for the unusual ones among the events, such as `duration_ms:>1s`.
     selection: String,
-    /// `true` estimates `total` and `selected` from a sample if they are large.
+    /// `true` takes the other events, if they are many, from a sample of the range, and estimates `total`.
     sample: bool,
 });
 request!(WebVitalsRequest {
@@ -125,8 +126,9 @@ async fn sessions(
     State(Context { service, .. }): State<Context>,
     caller: Authenticated,
     body: JsonBody<SessionsSearch>,
-) -> Result<Json<Vec<SessionSummary>>, ApiError> {
+) -> Result<Typed<Capped<SessionSummary>>, ApiError> {
     let request = body.parse()?;
     let (events, ids) = (request.events()?, request.ids.as_deref());
-    Ok(Json(service.sessions(&caller, &events, ids).await?))
+    let (sessions, is_full) = service.sessions(&caller, &events, ids).await?;
+    Ok(Typed::capped(Json(sessions).into_response(), is_full))
 }

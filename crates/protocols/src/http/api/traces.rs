@@ -1,6 +1,7 @@
 //! Service figures, the service map, the trace list and the trace tree (`docs/reference/traces.md`).
 
 use axum::extract::State;
+use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use watershed_service::{
@@ -9,9 +10,9 @@ use watershed_service::{
 };
 
 use super::events::{self, Trace};
-use crate::http::answer::Json;
+use crate::http::answer::{self, Json};
 use crate::http::openapi::{Route, get, tagged};
-use crate::http::typed::{ApiError, InPath, InQuery, Typed};
+use crate::http::typed::{ApiError, Capped, InPath, InQuery, Typed};
 use crate::http::{Authenticated, Context};
 
 const TREE_COLUMNS: &str =
@@ -137,14 +138,16 @@ async fn list(
     State(Context { service, .. }): State<Context>,
     InQuery(mut options): InQuery<Options>,
     caller: Authenticated,
-) -> Result<Typed<Json<Vec<TraceSummary>>>, ApiError> {
+) -> Result<Typed<Capped<TraceSummary>>, ApiError> {
     let (sort, limit) = (
         options.sort.take().unwrap_or_default(),
         options.limit.take(),
     );
     let is_whole = options.whole.take() == Some(true);
-    let json = service.trace_list(&caller, options.scope()?, is_whole, sort, limit);
-    Ok(Typed::encoded(json.await?))
+    let found = service.trace_list(&caller, options.scope()?, is_whole, sort, limit);
+    let (json, is_full) = found.await?;
+    let response = answer::respond(StatusCode::OK, answer::JSON, json);
+    Ok(Typed::capped(response, is_full))
 }
 
 async fn tree(

@@ -81,7 +81,11 @@ impl Report {
             }
         }
         let next = offset + self.rows;
-        if next < total {
+        if offset >= total && total > 0 {
+            self.note(format!(
+                "There are only {total} rows. Repeat the call with a lower offset."
+            ));
+        } else if next < total {
             let left = total - next;
             self.note(format!(
                 "Cut: {left} of {total} rows follow. For them, repeat the call with offset: {next}"

@@ -5,7 +5,7 @@ use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde_json::Value;
-use watershed_service::{Encoder, Refusal, Statement};
+use watershed_service::{Encoder, Population, Refusal, Statement};
 
 use super::call::Call;
 use super::line::{Line, TEXT_BYTES_DEFAULT};
@@ -99,6 +99,15 @@ pub(super) async fn select(call: &Call, sql: String) -> Result<Vec<Value>, Refus
     let json = pieces.await?.map_ok(Vec::from).try_concat().await?;
     let rows = serde_json::Deserializer::from_slice(&json).into_iter();
     rows.collect::<Result<_, _>>().map_err(internal)
+}
+
+/// Adds the note that tells whether an empty result is a zero, or comes from missing data.
+pub(super) async fn explain_empty(report: &mut Report, call: &Call, population: Population) {
+    let newest = select(call, population.newest_sql());
+    if let Ok(Ok(rows)) = tokio::time::timeout(Population::DEADLINE, newest).await {
+        let newest_us = rows.first().and_then(|row| row["us"].as_i64());
+        report.note(format!("Note: {}", population.explain(newest_us)));
+    }
 }
 
 pub(super) fn internal(error: impl std::fmt::Display) -> Refusal {

@@ -29,6 +29,7 @@ use super::report::Report;
 
 const PARTIAL: &str =
     "Some fields are left out, because the events are very large or have very many.";
+const JOIN_REMEDY: &str = "Set the attributes user.id and session.id on a span of each request.";
 
 type Outcome = Result<Report, Refusal>;
 type Work<'a> = BoxFuture<'a, Outcome>;

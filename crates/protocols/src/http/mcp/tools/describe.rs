@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use watershed_schema::sql::literal;
 use watershed_schema::{COMPUTED, Column, Kind};
 use watershed_service::sample::Counts;
-use watershed_service::{Listing, Refusal, function_names, names_sql};
+use watershed_service::{Listing, Population, Refusal, function_names, names_sql};
 
 use super::{Outcome, Tool, without};
 use crate::http::api::FieldType;
@@ -17,7 +17,7 @@ use crate::http::mcp::arguments::{Page, Range, Times};
 use crate::http::mcp::call::Call;
 use crate::http::mcp::line::Line;
 use crate::http::mcp::report::Report;
-use crate::http::mcp::rows::select;
+use crate::http::mcp::rows::{explain_empty, select};
 
 const GUIDE: &str = include_str!("guide.txt");
 /// The newest events of each type that are read, so that a frequent type hides no other.
@@ -106,6 +106,7 @@ async fn metrics(call: &Call, times: &Times, page: (usize, usize)) -> Outcome {
     let mut report = Report::new(call.link("metrics", &times.and(&[])));
     if names.get().is_empty() {
         report.note(times.nothing());
+        explain_empty(&mut report, call, Population::METRICS).await;
     }
     report.list(names.get(), page, |name| {
         let metadata = described.get().get(name).and_then(BTreeSet::first);
@@ -175,6 +176,7 @@ async fn overview(call: &Call, query: &str, times: &Times, page: (usize, usize))
     let mut report = Report::new(call.link("explore", &times.and(&[("q", query)])));
     if lines.is_empty() {
         report.note(times.nothing());
+        explain_empty(&mut report, call, Population::EVENTS).await;
     } else {
         report.note(format!(
             "First come the types of events, with their most frequent services and names. Then come the fields that have \

@@ -3,15 +3,16 @@
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
-use watershed_service::Param;
+use watershed_schema::sql::literal;
+use watershed_service::{Param, Population};
 
-use super::{Outcome, Tool};
+use super::{JOIN_REMEDY, Outcome, Tool};
 use crate::http::mcp::arguments::{
     self, COLUMNS, Page, ROWS_MAX, Range, TextBytes, condition, count, number,
 };
 use crate::http::mcp::call::Call;
 use crate::http::mcp::report::Report;
-use crate::http::mcp::rows::{Rows, statement};
+use crate::http::mcp::rows::{Rows, explain_empty, select, statement};
 
 /// Runs one read-only SQL statement (Apache DataFusion, close to PostgreSQL) over the table `events`.
 /// Always bound `timestamp`, and prefer aggregates to many rows. NULL values are left out.
@@ -52,6 +53,9 @@ impl Tool for Sql {
         } else {
             format!("Rows: {count}")
         });
+        if count == 0 {
+            explain_empty(&mut report, call, Population::EVENTS).await;
+        }
         Ok(report)
     }
 }
@@ -105,7 +109,10 @@ impl Tool for Search {
             Some(cursor) => report.note(format!(
                 "Cut: older events match too. For them, repeat the call with after: {cursor}"
             )),
-            None if report.rows() == 0 => report.note(times.nothing()),
+            None if report.rows() == 0 => {
+                report.note(times.nothing());
+                explain_empty(&mut report, call, Population::EVENTS).await;
+            }
             None => {}
         }
         Ok(report)
@@ -145,6 +152,10 @@ impl Tool for Session {
             condition(&self.query),
             limit + 1
         ));
+        let span = format!(
+            "SELECT 1 AS n FROM events WHERE session_id = {} AND event_type = 'trace' LIMIT 1",
+            literal(&self.session_id)
+        );
         statement.params = vec![Param::Text(self.session_id)];
         let rest = Rows::up_to(limit)
             .fill(&mut report, call, statement)
@@ -156,6 +167,12 @@ impl Tool for Session {
             ));
         } else if report.rows() == 0 {
             report.note("Nothing matches. To find sessions, call search with session_id:*");
+            explain_empty(&mut report, call, Population::EVENTS).await;
+        }
+        if select(call, span).await?.is_empty() {
+            report.note(format!(
+                "No span has this session_id, so the requests and errors of the backend are unknown. {JOIN_REMEDY}"
+            ));
         }
         Ok(report)
     }

@@ -3,13 +3,14 @@
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
+use watershed_service::Population;
 
-use super::{Outcome, Tool, without};
+use super::{JOIN_REMEDY, Outcome, Tool, without};
 use crate::http::mcp::arguments::{Page, Range, Times};
 use crate::http::mcp::call::Call;
 use crate::http::mcp::line::Line;
 use crate::http::mcp::report::Report;
-use crate::http::mcp::rows::internal;
+use crate::http::mcp::rows::{explain_empty, internal};
 
 const OCCURRENCES: usize = 3;
 const STACK_BYTES: usize = 6_000;
@@ -42,7 +43,9 @@ impl Tool for Errors {
             for group in groups["groups"].as_array_mut().into_iter().flatten() {
                 group["search"].take();
             }
-            list(&mut report, groups, "groups", page, &times);
+            if !list(&mut report, groups, "groups", page, &times) {
+                explain_empty(&mut report, call, Population::TELEMETRY).await;
+            }
             return Ok(report);
         }
         let group = (call
@@ -52,6 +55,11 @@ impl Tool for Errors {
         let mut group = serde_json::to_value(group).map_err(internal)?;
         let occurrences = elements(group["occurrences"].take());
         let search = group["search"].as_str().unwrap_or_default().to_owned();
+        if group["has_unknown_persons"] == true {
+            report.note(format!(
+                "Some of those affected are unknown, and not counted in persons. {JOIN_REMEDY}"
+            ));
+        }
         report.summary(Line::of(&without(group, &["trend", "bucket_ms", "search"])));
         // The stack traces of a group are alike.
         for (index, mut event) in occurrences.into_iter().take(OCCURRENCES).enumerate() {
@@ -123,7 +131,9 @@ impl Tool for Patterns {
                 100.0 * share
             ));
         }
-        list(&mut report, patterns, "patterns", page, &times);
+        if !list(&mut report, patterns, "patterns", page, &times) {
+            explain_empty(&mut report, call, Population::LOG_LINES).await;
+        }
         Ok(report)
     }
 }
@@ -135,10 +145,18 @@ fn elements(list: Value) -> Vec<Value> {
     }
 }
 
-fn list(report: &mut Report, mut response: Value, name: &str, page: (usize, usize), times: &Times) {
+/// Returns whether there are any.
+fn list(
+    report: &mut Report,
+    mut response: Value,
+    name: &str,
+    page: (usize, usize),
+    times: &Times,
+) -> bool {
     let groups = elements(response[name].take());
     if groups.is_empty() {
         report.note(times.nothing());
+        return false;
     }
     report.list(groups, page, |group| {
         Line::of(&without(group, &["trend", "variants"]))
@@ -146,4 +164,5 @@ fn list(report: &mut Report, mut response: Value, name: &str, page: (usize, usiz
     if response["is_truncated"] == true {
         report.note("Cut: rare groups are on no page. To see them, narrow the query.");
     }
+    true
 }

@@ -6,13 +6,14 @@ use serde_json::json;
 use watershed_documents::duration::prometheus_ms;
 use watershed_promql::{Steps, Value};
 use watershed_series::json::QueryResult;
-use watershed_service::{PromQuery, Refusal};
+use watershed_service::{Population, PromQuery, Refusal};
 
 use super::{Outcome, Tool, without};
 use crate::http::mcp::arguments::{Page, Range, Times};
 use crate::http::mcp::call::Call;
 use crate::http::mcp::line::{Line, TEXT_BYTES_DEFAULT};
 use crate::http::mcp::report::Report;
+use crate::http::mcp::rows::explain_empty;
 
 const STEPS_DEFAULT: i64 = 20;
 const STEPS_MAX: i64 = 200;
@@ -71,6 +72,13 @@ impl Tool for Promql {
             deadline: None,
         };
         let answer = call.service.promql(&call.caller, query).await?;
+        if matches!(&answer.get().value, Value::Vector(all) | Value::Matrix(all) if all.is_empty())
+        {
+            report.note(
+                "No series matches. The tool describe lists the names with the topic metrics.",
+            );
+            explain_empty(&mut report, call, Population::METRICS).await;
+        }
         let work = move || {
             let answer = answer.get();
             let remarks = json!({ "warnings": answer.warnings, "infos": answer.infos });
@@ -78,9 +86,6 @@ impl Tool for Promql {
                 report.summary(Line::of(&without(remarks, &[])));
             }
             match &answer.value {
-                Value::Vector(all) | Value::Matrix(all) if all.is_empty() => report.note(
-                    "No series matches. The tool describe lists the names with the topic metrics.",
-                ),
                 Value::Vector(all) => {
                     report.list(all, page, |one| line(&Value::Vector(vec![one.clone()])));
                 }

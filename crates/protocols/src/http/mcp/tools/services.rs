@@ -3,14 +3,14 @@
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::Value;
-use watershed_service::SpanScope;
+use watershed_service::{Population, SpanScope};
 
 use super::{Outcome, Tool, rounded, without};
 use crate::http::mcp::arguments::{Page, Range};
 use crate::http::mcp::call::Call;
 use crate::http::mcp::line::Line;
 use crate::http::mcp::report::Report;
-use crate::http::mcp::rows::internal;
+use crate::http::mcp::rows::{explain_empty, internal};
 
 /// Requests, error rate (0 to 1) and latency of each service, the busiest first. Jobs and consumed messages are
 /// requests too. The default range is the last hour.
@@ -40,6 +40,7 @@ impl Tool for Services {
             .unwrap_or_default();
         if groups.is_empty() {
             report.note(times.nothing());
+            explain_empty(&mut report, call, Population::REQUESTS).await;
         }
         report.list(groups, page, |mut group| {
             for value in group
@@ -54,7 +55,9 @@ impl Tool for Services {
             Line::of(&without(group, &["trend", "spans"]))
         });
         if figures["groups_omitted"] != 0 {
-            report.note("Cut: the least busy ones are on no page.");
+            report.note(
+                "Cut: the least busy ones are on no page. The tool sql finds them with is_request.",
+            );
         }
         Ok(report)
     }
