@@ -34,8 +34,8 @@ fn post(node: &Server, path: &str, body: &Value) -> Value {
 
 /// A word without digits, which patterns and fingerprints would mask.
 fn word(n: usize) -> String {
-    let letter = |digit: u8| char::from(digit - b'0' + b'k');
-    format!("w{}", String::from_iter(n.to_string().bytes().map(letter)))
+    let encode = |digit: u8| char::from(digit - b'0' + b'k');
+    format!("w{}", String::from_iter(n.to_string().bytes().map(encode)))
 }
 
 fn failure(kind: &str) -> Value {
