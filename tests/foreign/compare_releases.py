@@ -3,15 +3,19 @@
 Usage: compare_releases.py NODES COUNT. NODES is JSON: `[name, HTTP_URL, PG_ADDRESS or null]` of each node, from the
 oldest release to this build. They are empty, have no keys and archive nothing. COUNT is the number of random statements.
 
-A statement that a release answers must have the same names, types and values now, unless corrected_results.py has the
-difference. Prints how many were compared. Fails after listing the other differences.
+A statement that a release answers must have the same names, types and values now, unless corrected_results.txt has the
+difference. Prints how many were compared. Fails after listing the other differences, and the recorded ones that are gone.
+With RECORD_DIFFERENCES=1, it writes that file first.
 """
 
 import collections
+import hashlib
 import http.client
 import json
+import os
 import re
 import sys
+from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any
@@ -59,6 +63,8 @@ class Node:
         self.name, self.postgres, self.sessions = name, postgres, dict[str, psycopg.Connection[Any]]()
         self.http = http.client.HTTPConnection(urlsplit(url).netloc, timeout=120)
         self.protocols = ["HTTP", "PostgreSQL"] if postgres else ["HTTP"]
+        # The nodes work at the same time, each on one statement.
+        self.worker = ThreadPoolExecutor(1)
 
     def request(self, tenant: str, path: str, body: Any = None) -> tuple[int, bytes]:
         headers = {"Content-Type": "application/json", "X-Scope-OrgID": tenant}
@@ -114,23 +120,23 @@ def as_numbers(rows: list[tuple[Any, ...]]) -> list[Any]:
     return sorted((tuple(map(number, row)) for row in rows), key=repr)
 
 
-def differences(sql: str, then: Result, now: Result | str) -> list[str]:
-    """Each starts with its kind: `error`, `names`, `type`, `null` or `rows`."""
+def differences(sql: str, then: Result, now: Result | str) -> list[tuple[str, str]]:
+    """Each change starts with its kind: `error`, `names`, `type` or `rows`. The last has a digest of the rows now, and an example."""
     if isinstance(now, str):
-        return [f"error: {now.strip()}"]
+        # The value in a message depends on which row fails first.
+        return [(f"error: {re.sub(r'-?[0-9][0-9.]*', 'N', now.strip()):.160}", "")]
     # Columns may be added.
     has_wildcard = re.search(r"(SELECT|DISTINCT|,) (\w+\.)?\*", sql) and set(then.names) < set(now.names)
     places = [now.names.index(name) for name in then.names] if has_wildcard else list(range(len(now.names)))
     if len(places) != len(then.names):
-        return [f"names: {then.names} -> {now.names}"]
-    found = [f"names: {name} -> {now.names[at]}" for name, at in zip(then.names, places, strict=True) if name != now.names[at]]
-    found += [f"type: {kind} -> {now.types[at]}" for kind, at in zip(then.types, places, strict=True) if kind != now.types[at]]
+        return [(f"names: {then.names} -> {now.names}", "")]
+    found = [(f"names: {name} -> {now.names[at]}", "") for name, at in zip(then.names, places, strict=True) if name != now.names[at]]
+    found += [(f"type of column {number + 1}: {kind} -> {now.types[at]}", "") for number, (kind, at) in enumerate(zip(then.types, places, strict=True)) if kind != now.types[at]]
     stable = [at for at, name in enumerate(then.names) if not VOLATILE_COLUMNS.search(name)]
     old, new = then.of(stable), now.of([places[at] for at in stable])
     if old != new and (then.types == [now.types[at] for at in places] or as_numbers(old) != as_numbers(new)):
-        nulls = [sum(row.count(None) for row in rows) for rows in (old, new)]
-        kind = "null" if len(old) == len(new) and nulls[0] < nulls[1] else "rows"
-        found.append(f"{kind}: {[row for row in old if row not in new][:3]} of {len(old)} -> {[row for row in new if row not in old][:3]} of {len(new)}")
+        before, after = (next((repr(row) for row in rows if row not in others), "no other") for rows, others in [(old, new), (new, old)])
+        found.append((f"rows: {len(new)} with the digest {hashlib.sha256(repr(new).encode()).hexdigest():.10}", f"{before:.100} of {len(old)} -> {after:.100}"))
     return found
 
 
@@ -148,31 +154,33 @@ def groups(newest: Node, current: Node, count: int) -> Any:
     yield from corpus.random_groups(count)
 
 
+def compare(current: Node, protocol: str, tenant: str, sql: str, runs: dict[str, Future[Result | str]]) -> dict[str, list[tuple[str, str]]]:
+    """The differences from each release that answers."""
+    answers = {name: then for name, run in runs.items() if isinstance(then := run.result(), Result)}
+    now = current.run(protocol, tenant, sql) if answers else ""
+    return {name: differences(sql, then, now) for name, then in answers.items()}
+
+
 def main(nodes: str, count: str) -> None:
     *releases, current = (Node(*node) for node in json.loads(nodes))
-    corrections = corrected_results.read([release.name for release in releases])
-    counts, used = collections.Counter[str](), set()
+    counts, found = collections.Counter[str](), {}
     for group in groups(releases[-1], current, int(count)):
         for node in [*releases, current] if group.events else []:
             node.json(group.tenant, "/v1/native", group.events)
-        for sql, protocol in ((sql, protocol) for sql in group.statements for protocol in current.protocols):
-            answers = [(node.name, node.run(protocol, group.tenant, sql)) for node in releases if protocol in node.protocols]
-            answers = [(name, result) for name, result in answers if isinstance(result, Result)]
-            now = current.run(protocol, group.tenant, sql) if answers else ""
-            for name, then in answers:
+        comparisons = {}
+        for sql, protocol in ((sql, protocol) for sql in dict.fromkeys(group.statements) for protocol in current.protocols):
+            runs = {node.name: node.worker.submit(node.run, protocol, group.tenant, sql) for node in releases if protocol in node.protocols}
+            comparisons[protocol, sql] = current.worker.submit(compare, current, protocol, group.tenant, sql, runs)
+        for (protocol, sql), comparison in comparisons.items():
+            for name, changes in comparison.result().items():
                 counts[f"{name} {protocol}"] += 1
-                for difference in differences(sql, then, now):
-                    subject = f"{name} {protocol} {group.tenant}: {sql}"
-                    known = [one.form for one in corrections if one.explains(name, subject, difference)]
-                    used.update(known)
-                    counts["corrected" if known else "different"] += 1
-                    if not known:
-                        print(f"{subject}\n    {difference:.400}", file=sys.stderr)
-    for unused in (one.form for one in corrections if one.form not in used):
-        counts["different"] += 1
-        print(f"no statement shows the correction of {unused}", file=sys.stderr)
+                found |= {corrected_results.Difference(name, f"{protocol} {group.tenant}: {sql}", change): example for change, example in changes}
+    if os.environ.get("RECORD_DIFFERENCES"):
+        corrected_results.write(found, corrected_results.read())
+    faults = corrected_results.faults(found, [release.name for release in releases])
+    print(*faults, sep="\n", file=sys.stderr)
     print(json.dumps(counts))
-    sys.exit(counts["different"] > 0)
+    sys.exit(bool(faults))
 
 
 if __name__ == "__main__":
