@@ -27,7 +27,7 @@ const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/sql");
 
 macro_rules! files {
     ($($name:ident)*) => {
-        const FILES: &[&str] = &[$(concat!(stringify!($name), ".slt")),*];
+        pub(super) const FILES: &[&str] = &[$(concat!(stringify!($name), ".slt")),*];
 
         $(#[tokio::test(flavor = "multi_thread")]
         async fn $name() {
@@ -36,13 +36,20 @@ macro_rules! files {
     };
 }
 
-files! { all_years changelog correlated definitions extremes groups in_elements joins_and_windows json_paths messages nan nulls numbers ordered_aggregates rewrites same_names search_text text_and_json time_zones unique_keys using_columns }
+files! { all_years correlated definitions extremes groups in_elements joins_and_windows json_paths messages nan nulls numbers ordered_aggregates rewrites same_names search_text text_and_json time_zones unique_keys using_columns }
+
+mod long {
+    use super::run;
+
+    files! { changelog }
+}
 
 #[test]
 fn every_file_has_a_test() {
     for file in std::fs::read_dir(FOLDER).unwrap() {
         let name = file.unwrap().file_name().into_string().unwrap();
-        assert!(FILES.contains(&name.as_str()), "add {name} to `files!`");
+        let mut listed = FILES.iter().chain(long::FILES);
+        assert!(listed.any(|it| *it == name), "add {name} to `files!`");
     }
 }
 
