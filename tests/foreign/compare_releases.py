@@ -163,7 +163,7 @@ def compare(current: Node, protocol: str, tenant: str, sql: str, runs: dict[str,
 
 def main(nodes: str, count: str) -> None:
     *releases, current = (Node(*node) for node in json.loads(nodes))
-    counts, found = collections.Counter[str](), {}
+    counts, found = collections.Counter[str](), dict[corrected_results.Difference, str]()
     for group in groups(releases[-1], current, int(count)):
         for node in [*releases, current] if group.events else []:
             node.json(group.tenant, "/v1/native", group.events)
