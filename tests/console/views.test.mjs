@@ -140,7 +140,7 @@ test("explore: the live tail is filtered, keeps its position and shows 12 new", 
 });
 
 test("four clicks lead from a lost funnel step to the person, the replay, the span and the changed row", async () => {
-  await visit(page, server, "analytics", { last: "6h", step: DEMO_STEPS, within: "1h" });
+  await visit(page, server, "analytics", { last: "6h", step: DEMO_STEPS, within: "10m" });
   const lost = page.getByRole("button", { name: /Order Completed: \d+ dropped off/ });
   await click(lost);
   assert.equal(await page.locator(".people tbody tr").count(), Number.parseInt(await lost.innerText(), 10));

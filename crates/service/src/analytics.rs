@@ -26,8 +26,19 @@ impl Service {
     /// Runs an analytics request. The reply is of the same kind.
     #[boxed]
     pub async fn analyze(&self, caller: &Caller, request: &Question) -> Result<Reply, Refusal> {
+        self.analysis(caller, request, true).await
+    }
+
+    /// A rule needs no `missing_events`: in its short window they are usual, and each lookup costs a scan.
+    #[boxed]
+    pub(crate) async fn analysis(
+        &self,
+        caller: &Caller,
+        request: &Question,
+        finds_missing: bool,
+    ) -> Result<Reply, Refusal> {
         let tenant = self.reader(caller).await?;
-        let reply = run(&self.engine, &tenant, request).await;
+        let reply = run(&self.engine, &tenant, request, finds_missing).await;
         reply.map_err(|error| Failures::of(caller).query(&error))
     }
 
@@ -41,7 +52,7 @@ impl Service {
         let (tenant, failures) = (self.reader(caller).await?, Failures::of(caller));
         let (progress, began) = (Progress::default(), Instant::now());
         let engine = self.engine.watched(progress.clone());
-        let result = Box::pin(async move { run(&engine, &tenant, &request).await });
+        let result = Box::pin(async move { run(&engine, &tenant, &request, true).await });
         let mut ticks = interval_at(began + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let replies = stream::unfold(Some((result, ticks, progress)), move |state| async move {
@@ -81,7 +92,12 @@ impl Service {
     }
 }
 
-async fn run(engine: &Engine, tenant: &TenantId, request: &Question) -> Result<Reply, QueryError> {
+async fn run(
+    engine: &Engine,
+    tenant: &TenantId,
+    request: &Question,
+    finds_missing: bool,
+) -> Result<Reply, QueryError> {
     let now_us = now_us();
     let mut reply = match request {
         Question::Track(track) => {
@@ -106,6 +122,9 @@ async fn run(engine: &Engine, tenant: &TenantId, request: &Question) -> Result<R
             Reply::Dropoff(Box::pin(engine.dropoff(tenant, dropoff, now_us)).await?)
         }
     };
+    if !finds_missing {
+        return Ok(reply);
+    }
     let reader = Reader::new(engine.clone(), tenant.clone());
     let lookup = reader.add_missing_events(request, &mut reply);
     if let Ok(Err(error)) = timeout(LOOKUP_TIMEOUT, lookup).await {

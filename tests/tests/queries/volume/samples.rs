@@ -274,6 +274,8 @@ async fn outliers_of_the_whole_day_are_estimated_only_on_request() {
         estimated["different"].to_string().contains("slow"),
         "{estimated}"
     );
-    assert_ne!(estimated["total"], 19_800);
-    assert_eq!(shop.json(slow)["total"], 19_800);
+    assert_eq!(estimated["is_estimate"], true);
+    let exact = shop.json(slow);
+    assert_eq!(exact["total"], 19_800);
+    assert_eq!(exact["is_estimate"], false);
 }

@@ -182,7 +182,7 @@ async fn compare_finds_values_numbers_and_absence_in_a_sample() {
     );
     assert_eq!(
         outcome.rows[0],
-        json!({ "field": "actor_id", "value": null, "selected": 0.9, "others": 0.0 })
+        json!({ "field": "actor_id", "value": null, "selected": 0.9, "others": 0.0, "significant": true })
     );
     assert_eq!(outcome.rows[1]["value"], "eu");
     let range = outcome.rows[2]["value"].as_str().unwrap();
@@ -191,7 +191,7 @@ async fn compare_finds_values_numbers_and_absence_in_a_sample() {
     assert!(
         outcome
             .notes
-            .contains("100 events are selected and 2900 are not; 1"),
+            .contains("100 events are selected and 2900 are not; 6"),
         "{outcome:?}"
     );
 }
