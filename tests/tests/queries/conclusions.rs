@@ -88,7 +88,7 @@ fn contains(interval: &Value, truth: f64) -> bool {
     ends.is_some_and(|(low, high)| (low..=high).contains(&truth))
 }
 
-/// What is listed without a verdict counts as a finding.
+/// An entry without a verdict counts as a finding.
 fn is_finding(found: &Value, verdict: &str) -> bool {
     !found.is_null() && found[verdict] != false
 }

@@ -121,7 +121,7 @@ impl Dropoff {
         Ok(response)
     }
 
-    /// What a response could not see, each with its remedy.
+    /// Says what a response could not see, each with its remedy.
     fn unknowns(&self, response: &proto::DropoffResponse, now_us: i64) -> Vec<String> {
         let (all, traced) = (response.left + response.continued, response.traced);
         if all == 0 {

@@ -25,7 +25,7 @@ impl Clusters {
     }
 
     /// The worth of one event, from 0 to 1, if the events of a trace were all alike, and so were
-    /// those of one run of adjacent rows. A part of the time stands for a run.
+    /// those of one run of adjacent rows. Equal parts of the time replace the runs.
     pub(super) fn worth(&self, runs: Option<usize>) -> f64 {
         let traces = self.0.iter().zip(0..);
         let of_traces = kish(traces.map(|((_, trace), row)| trace.unwrap_or(row)));

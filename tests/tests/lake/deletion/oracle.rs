@@ -7,7 +7,7 @@ use serde_json::Value;
 /// A column, and whether the rows are deleted.
 pub(super) type Sharing = (String, bool);
 
-/// What erasing persons does.
+/// The effect of erasing persons.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Erasure {
     /// The ids of the events.

@@ -13,7 +13,7 @@ const FIRST_DAY_S: f64 = 1_735_689_600.0;
 pub(super) const WITHIN: &str = "2h";
 const WITHIN_S: f64 = 2.0 * HOUR_S;
 
-/// What stops a tenth of the actors. All of them use the gateway `b`.
+/// A fault that stops a tenth of the actors. All of them use the gateway `b`.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Cause {
     AtOnce,
@@ -23,7 +23,7 @@ pub(super) enum Cause {
     Brief,
 }
 
-/// Who goes on browsing after the checkout.
+/// The actors that go on browsing after the checkout.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Staying {
     All,

@@ -181,8 +181,8 @@ async fn last_hour_is_examined_although_all_have_time() {
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_without_a_person_are_unknown() {
     let world = world(LIMITS).await;
-    let nobody = why(&world, std::iter::empty(), LATER_US).await;
-    assert!(nobody.unknowns[0].starts_with("No actor reached"));
+    let empty = why(&world, std::iter::empty(), LATER_US).await;
+    assert!(empty.unknowns[0].starts_with("No actor reached"));
     let events = (0..30).flat_map(|n| {
         let failure = json!({ "timestamp": n + 1, "event_type": "trace", "event_name": "GET", "trace_id": "t", "error_type": "E" });
         visit(n, n, n % 2 == 0).into_iter().chain([failure])

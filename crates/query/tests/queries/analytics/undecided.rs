@@ -144,7 +144,7 @@ async fn cohorts_are_followed_past_the_range() {
     }
 }
 
-/// Everybody comes from a campaign, reloads the page without it, and every other one buys.
+/// Half of the actors come from a campaign. All reload the page without it, and every other one buys.
 #[tokio::test(flavor = "multi_thread")]
 async fn repeated_step_is_compared_by_its_first_time() {
     let (world, shop) = (world(LIMITS).await, tenant("shop"));
