@@ -26,7 +26,8 @@ impl Score {
         wrong.extend((!holds).then(|| format!("{product:?}: {found}")));
     }
 
-    /// Intervals must hold for 90 of 100 products, and everything else for 95.
+    /// Intervals must hold for 90 of 100 products, and everything else for 95. Chance alone gives
+    /// findings and misses intervals, so among a few products it may do so once.
     #[expect(clippy::print_stdout, reason = "the figures of a run")]
     fn check(self) {
         let mut failed = Vec::new();
@@ -35,6 +36,8 @@ impl Score {
             println!("{right:3} of {all:3}: {claim}");
             let allowed = if claim.contains("interval") {
                 all.div_ceil(10)
+            } else if claim.contains("nothing") {
+                all.div_ceil(20)
             } else {
                 all / 20
             };

@@ -5,6 +5,7 @@ use std::f64::consts::TAU;
 use chrono::{DateTime, SecondsFormat};
 use fastrand::Rng;
 use serde_json::{Value, json};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 const MINUTE_S: f64 = 60.0;
 const HOUR_S: f64 = 3_600.0;
@@ -75,9 +76,14 @@ struct Visit {
     gateway: &'static str,
 }
 
+/// Adjacent seeds give this generator related numbers, so they are hashed.
+fn generator(seed: u64, purpose: &str) -> Rng {
+    Rng::with_seed(xxh3_64_with_seed(purpose.as_bytes(), seed))
+}
+
 impl Product {
     pub(super) fn new(seed: u64, cause: Option<Cause>) -> Self {
-        let mut random = Rng::with_seed(seed);
+        let mut random = generator(seed, "product");
         let length_s = HOUR_S * random.choice([1.0, 6.0, 18.0]).expect("a choice");
         Self {
             seed,
@@ -112,8 +118,11 @@ impl Product {
     }
 
     pub(super) fn range(&self) -> [String; 2] {
-        let rest_s = if self.is_cut { 0.0 } else { WITHIN_S + HOUR_S };
-        [0.0, self.length_s + rest_s].map(|at_s| self.time(at_s))
+        [0.0, self.end_s()].map(|at_s| self.time(at_s))
+    }
+
+    fn end_s(&self) -> f64 {
+        self.length_s + if self.is_cut { 0.0 } else { WITHIN_S + HOUR_S }
     }
 
     /// The share of those who left that the cause has stopped, once all have decided.
@@ -144,7 +153,7 @@ impl Product {
     }
 
     pub(super) fn run(&self) -> Run {
-        let (mut random, mut run) = (Rng::with_seed(!self.seed), Run::default());
+        let (mut random, mut run) = (generator(self.seed, "visits"), Run::default());
         let mut arrivals = Vec::from_iter((0..self.actors).map(|_| self.arrival(&mut random)));
         arrivals.sort_by(f64::total_cmp);
         let first_brief = random.usize(..self.actors * 7 / 10);
@@ -164,7 +173,7 @@ impl Product {
             };
             while !self.visit(&visit, &mut random, &mut run) && random.f64() < self.returning {
                 visit.at_s += 0.3 * self.length_s * random.f64();
-                if visit.at_s > self.length_s {
+                if visit.at_s > self.end_s() {
                     break;
                 }
             }
