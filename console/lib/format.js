@@ -76,3 +76,16 @@ export const COLOR_CODE = /\x1b\[([0-?]*)([A-Za-z])/g;
 
 /** @param {string} text */
 export const withoutColors = (text) => text.replace(COLOR_CODE, "");
+
+/** The escapes of one character in UTF-8. */
+const ESCAPED = /%[0-7][\da-f]|%[cd][\da-f]%[89ab][\da-f]|%e[\da-f](%[89ab][\da-f]){2}|%f[0-7](%[89ab][\da-f]){3}/gi;
+
+/** Resolves the escapes of a path, except those that would change its meaning or hide something. @param {string} [path] */
+export const shownPath = (path) =>
+  path?.replace(ESCAPED, (escapes) => {
+    try {
+      return decodeURI(escapes).replace(/[%\p{Cc}\p{Bidi_Control}]/u, escapes);
+    } catch {
+      return escapes;
+    }
+  });

@@ -1,12 +1,13 @@
 /** @file One line that says what happened in an event. */
-import { compact, duration, withoutColors } from "../lib/format.js";
+import { compact, duration, shownPath, withoutColors } from "../lib/format.js";
 import { changedColumns } from "./row-change.js";
 
 /** @import { Row } from "../lib/api.js" */
 
 /** What happened, by event type. Names alone, such as `POST` or `page_view`, do not say it. @param {Row} event */
 function summarize(event) {
-  const { event_name: name, http_method: method, http_path: path, db_statement: statement } = event;
+  const { event_name: name, http_method: method, db_statement: statement } = event;
+  const path = shownPath(event.http_path);
   switch (event.event_type) {
     case "trace":
       if (name === method) return [name, path];

@@ -1,7 +1,7 @@
 /** @file Persons, sessions and their events, as several views show them. */
 import { h } from "../lib/dom.js";
 import { asText, isError, parsePayload, SUMMARY_COLUMNS } from "../lib/event.js";
-import { clock, count, dateTime, duration, PALETTE, plural } from "../lib/format.js";
+import { clock, count, dateTime, duration, PALETTE, plural, shownPath } from "../lib/format.js";
 import { deviceOf } from "../lib/sessions.js";
 import { parseTime } from "../lib/time.js";
 import { link } from "../lib/url.js";
@@ -60,7 +60,7 @@ export function sessionTable(sessions, personOf) {
           ? h("a", { class: "badge bad", href: link("session", { id, only: "errors" }) }, plural(errors, "error"))
           : muted("–"),
     },
-    { title: "Entry page", sortBy: (row) => row.entry, cell: (row) => h("span", "mono", row.entry) },
+    { title: "Entry page", sortBy: (row) => row.entry, cell: (row) => h("span", "mono", shownPath(row.entry)) },
     { title: "Device", sortBy: deviceOf, cell: (row) => muted(deviceOf(row)) },
     { title: "Pages", numeric: true, sortBy: (row) => row.pages, cell: (row) => count(row.pages) },
     { title: "Events", numeric: true, sortBy: (row) => row.events, cell: (row) => count(row.events) },
@@ -91,7 +91,8 @@ export function timelineRow(event, time) {
 
 /** Returns a title and a detail. @param {Row} event @returns {[string, string?]} */
 export function describe(event) {
-  const { event_type: type, event_name: name, http_path: path } = event;
+  const { event_type: type, event_name: name } = event;
+  const path = shownPath(event.http_path);
   if (type === "page") return [path ?? name, event.page_title];
   if (type === "snippet" && event.error_type) return [event.error_type, event.error_message];
   if (type === "snippet" && event.log_message) return [titleOf(event), name];

@@ -98,7 +98,11 @@ fn policy_previews() {
 
 #[test]
 fn words_upgrade() {
-    run_upgrade("words-upgrade");
+    let dir = tempfile::tempdir().expect("a folder");
+    for commit in ["7679caa", "0866123"] {
+        let released = watershed_tests::released::binary(commit, dir.path().join(commit));
+        run_suite("words-upgrade", false, &[("RELEASED_BINARY", &released)]);
+    }
 }
 
 #[test]

@@ -2,7 +2,7 @@
 import { quote, sql } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
 import { asText, flatten, refOf } from "../../lib/event.js";
-import { clock, count, dateTime, plural } from "../../lib/format.js";
+import { clock, count, dateTime, plural, shownPath } from "../../lib/format.js";
 import { namePersons } from "../../lib/persons.js";
 import { deviceOf, summarizeSessions } from "../../lib/sessions.js";
 import { parseTime, rangeSql } from "../../lib/time.js";
@@ -129,7 +129,7 @@ const sessionsCard = (sessions, total) =>
             `${plural(session.pages, "page")} · ${clock(parseTime(session.ended) - parseTime(session.started))}`,
           ),
         ),
-        h("div", "muted clip", [session.entry, deviceOf(session)].filter(Boolean).join(" · ")),
+        h("div", "muted clip", [shownPath(session.entry), deviceOf(session)].filter(Boolean).join(" · ")),
       ),
     ),
   );

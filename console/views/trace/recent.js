@@ -1,7 +1,7 @@
 /** @file The newest or slowest traces that match a search, one row each. */
 import { json } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
-import { count, duration, timestamp } from "../../lib/format.js";
+import { count, duration, shownPath, timestamp } from "../../lib/format.js";
 import { bounds, currentRange, parseTime, rangeKey } from "../../lib/time.js";
 import { link, navigate, param } from "../../lib/url.js";
 import { searchBox, tabs } from "../../ui/controls.js";
@@ -57,7 +57,7 @@ export default function recentTraces(page, signal) {
 
 /** A span that is named by its method alone gets its path. @param {Row} trace */
 const nameOf = ({ name, http_path }) =>
-  /^[A-Z]+$/.test(name) && http_path ? `${name} ${http_path}` : name || "unnamed";
+  /^[A-Z]+$/.test(name) && http_path ? `${name} ${shownPath(http_path)}` : name || "unnamed";
 
 /** @param {Row[]} traces */
 function traceTable(traces) {

@@ -23,6 +23,7 @@ pub mod percentile;
 pub mod postgres;
 mod power;
 pub mod seen;
+pub mod shown;
 mod single;
 pub mod spans;
 pub(crate) mod time_bucket;
@@ -38,7 +39,7 @@ use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
 use datafusion::prelude::SessionContext;
 
 pub use cohort_retention::{CohortRetention, CohortRule};
-pub use grouping::{CHOSEN_FINGERPRINT, EARLIER_FINGERPRINT, LOG_TEMPLATE};
+pub use grouping::{CHOSEN_FINGERPRINT, EARLIER_FINGERPRINT, EARLIER_TEMPLATE, LOG_TEMPLATE};
 pub use internal::{Internal, map_values};
 pub use spans::{SPAN_KIND, SPAN_WEIGHT};
 use visitor::URL_PARAMETER;
@@ -99,6 +100,8 @@ static SCALARS: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
         &URL_HOST,
         &URL_PARAMETER,
         &URL_ROUTE,
+        &shown::IN_ANY_CASE,
+        &shown::SHOWN_PATH,
         &seen::IS_SEEN,
         &seen::SEEN_AT,
         &spans::IS_REQUEST,
@@ -108,6 +111,8 @@ static SCALARS: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
         &IS_CRAWLER,
         &CHOSEN_FINGERPRINT,
         &EARLIER_FINGERPRINT,
+        &EARLIER_TEMPLATE,
+        &grouping::JOINED,
         &grouping::EXCEPTION_FINGERPRINT,
         &grouping::EXCEPTION_CULPRIT,
         &LOG_TEMPLATE,
@@ -118,6 +123,7 @@ static SCALARS: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
         occurrences::function(),
         spans::duration_bucket(),
         json_get::has::JsonHas::default().into(),
+        shown::Shows::default().into(),
         signum().as_ref().clone().with_aliases(["sign"]),
     ];
     let mut all = SessionStateDefaults::default_scalar_functions();

@@ -21,7 +21,7 @@ use crate::format::encoding::DERIVED_PREFIX;
 /// The key under which a [`Derivation::Path`] has its value.
 pub const DERIVED_KEY: &str = "V";
 /// The names of settled files have it too, so that maintenance renews older templates.
-pub(crate) const TEMPLATE_VERSION: u8 = 2;
+pub(crate) const TEMPLATE_VERSION: u8 = 3;
 /// The places of a sender's fingerprint. Each error group needs them, so a file with exceptions
 /// derives them also if no row has one.
 pub const FINGERPRINT_PATHS: [(Column, &str); 2] = [

@@ -17,6 +17,7 @@ mod partitioning;
 mod read;
 pub mod schema;
 mod series;
+pub mod shown;
 mod statistics;
 pub mod storage;
 mod table;

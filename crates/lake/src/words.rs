@@ -12,8 +12,11 @@ pub(crate) mod tokens;
 
 use watershed_schema::Column;
 
-/// The columns whose words are indexed. Files of earlier releases have only the [`LONG`] ones.
-pub(crate) const COLUMNS: [Column; 11] = [
+/// Rises when an index gains words that searches need, so that older files settle again.
+pub(crate) const WORDS_VERSION: u8 = 1;
+
+/// The columns whose words are indexed. Files of earlier releases have only the first of them.
+pub(crate) const COLUMNS: [Column; 16] = [
     Column::LogMessage,
     Column::ErrorMessage,
     Column::Attributes,
@@ -25,6 +28,11 @@ pub(crate) const COLUMNS: [Column; 11] = [
     Column::HttpPath,
     Column::ActorId,
     Column::ActorName,
+    Column::HttpMethod,
+    Column::DbStatement,
+    Column::DbRowId,
+    Column::DbAfter,
+    Column::PageTitle,
 ];
 /// Those with many words in a row, and therefore with large segments.
 pub(crate) const LONG: &[Column] = COLUMNS.split_at(4).0;

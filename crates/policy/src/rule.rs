@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_documents::{Invalid, at_most, invalid, is_default, one_or_many, one_or_many_schema};
-use watershed_schema::sql::literal;
+use watershed_schema::sql::{DESTRUCTIVE_SEARCH, STORED_SEARCH, literal};
 use watershed_sources::removal::Field;
 use watershed_traces::SAMPLED_TYPES;
 
@@ -78,7 +78,12 @@ impl Rule {
     /// The SQL condition for the events that it applies to.
     #[must_use]
     pub fn condition(&self) -> String {
-        let search = format!("search({})", literal(&self.search));
+        let function = if self.drop {
+            DESTRUCTIVE_SEARCH
+        } else {
+            STORED_SEARCH
+        };
+        let search = format!("{function}({})", literal(&self.search));
         if self.sample.is_some_and(|share| share < 1.0) {
             let types = SAMPLED_TYPES.map(literal).join(", ");
             format!("event_type IN ({types}) AND {search}")

@@ -73,7 +73,7 @@ impl Condition {
             .collect();
         let compile = || {
             let with_ids = expression.clone().transform_up(|mut part| {
-                ids::ignore_case(&mut part);
+                ids::add_spellings(&mut part);
                 Ok(Transformed::yes(part))
             })?;
             let schema = Arc::new(DFSchema::try_from(schema_of(&columns))?);

@@ -46,6 +46,7 @@ use watershed_execution::{
 pub use ahead::{Settled, WorkAhead};
 pub use analysis::json_paths::JsonPathsRequest;
 pub use analysis::range::time_bounds;
+pub use computed::fingerprint;
 pub use condition::{Condition, Conditions};
 pub use engine::{Engine, Limits, Watch};
 pub use error::{ErrorKind, QueryError, SearchIncomplete};
@@ -64,8 +65,8 @@ pub use runtime::threads::{Threads, request_threads, set_query_niceness};
 pub use runtime::width::of_batch as batch_bytes;
 pub use scan::subset::{SampleSize, Subset, TracePart};
 pub use search_text::{
-    SearchPurpose, SearchTerm, TEMPLATE_FIELD, search_condition, search_field, search_purpose,
-    search_terms,
+    SearchPurpose, SearchTerm, SearchValue, TEMPLATE_FIELD, search_condition, search_field,
+    search_purpose, search_terms, stored_condition,
 };
 pub use series_cache::MetricSettings;
 pub use sql::{Description, Encoder, Param, ParquetWriter, Rows, SqlQuery};

@@ -2,17 +2,21 @@
 //!
 //! The call is replaced by an ordinary condition before the statement is parsed, so a search works
 //! wherever a condition does, and gets the same optimizations.
+//!
+//! **Invariant:** policies and deletions read a search as [`Reading::Stored`], which never gains rows.
 
 mod condition;
 mod field;
 mod parse;
 mod purpose;
+mod text;
 
 use std::collections::BTreeMap;
 
 use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
 use watershed_schema::Kind;
+use watershed_schema::sql::{DESTRUCTIVE_SEARCH, STORED_SEARCH};
 
 use crate::QueryError;
 use field::Field;
@@ -22,6 +26,15 @@ pub use purpose::{SearchPurpose, search_purpose};
 
 /// The name of the SQL function.
 pub(crate) const FUNCTION: &str = "search";
+
+/// What the terms of a search are compared with.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reading {
+    /// The values as they are stored, and as lists show them.
+    Shown,
+    /// The stored values alone, by the rules of release 0.1.4.
+    Stored,
+}
 
 /// A mistake in a search, and the offset in bytes at which it begins.
 #[derive(Debug)]
@@ -46,7 +59,37 @@ pub fn search_condition(
     text: &str,
     variables: &BTreeMap<String, String>,
 ) -> Result<String, QueryError> {
-    read(text, variables, |node| condition::of(&node))
+    condition_of(text, variables, Reading::Shown)
+}
+
+/// The SQL condition of a search in a policy.
+///
+/// # Errors
+/// When the search is not valid.
+pub fn stored_condition(text: &str) -> Result<String, QueryError> {
+    condition_of(text, &BTreeMap::new(), Reading::Stored)
+}
+
+/// The same for rows that are dropped or deleted. An exclusion also spares those that it excludes in a list.
+fn destructive_condition(text: &str) -> Result<String, QueryError> {
+    let (stored, none) = (stored_condition(text)?, BTreeMap::new());
+    let excludes = read(text, &none, Reading::Stored, |node| Ok(node.has_negation()))?;
+    Ok(match search_condition(text, &none) {
+        Ok(shown) if excludes && shown != stored => format!("({stored}) AND ({shown})"),
+        // A line with another template than in release 0.1.4 is of another pattern, and stays.
+        _ if !excludes => stored.replace(condition::EARLIER_TEMPLATE, "CAST(NULL AS TEXT)"),
+        _ => stored,
+    })
+}
+
+fn condition_of(
+    text: &str,
+    variables: &BTreeMap<String, String>,
+    reading: Reading,
+) -> Result<String, QueryError> {
+    read(text, variables, reading, |node| {
+        condition::of(&node, reading)
+    })
 }
 
 /// A part of a search that the others must match with.
@@ -57,6 +100,22 @@ pub struct SearchTerm {
     pub is_negated: bool,
     /// The columns and paths that it names. Plain text is the empty name.
     pub fields: Vec<String>,
+    /// As a search, without the negation.
+    pub text: String,
+    /// Its only value, unless it has several.
+    pub value: Option<SearchValue>,
+}
+
+/// A value that a search looks for.
+#[derive(Clone, Debug)]
+pub struct SearchValue {
+    /// As it was written. Empty for plain text.
+    pub field: String,
+    /// `<`, `<=`, `>`, `>=`, or empty.
+    pub comparison: String,
+    /// As it was written, with its quotes.
+    pub written: String,
+    pub text: String,
 }
 
 /// The parts of a search that `AND` or a space joins outside brackets.
@@ -67,7 +126,7 @@ pub fn search_terms(
     text: &str,
     variables: &BTreeMap<String, String>,
 ) -> Result<Vec<SearchTerm>, QueryError> {
-    read(text, variables, |node| {
+    read(text, variables, Reading::Shown, |node| {
         let (mut terms, mut rest) = (Vec::new(), vec![node]);
         while let Some(node) = rest.pop() {
             let (node, is_negated) = match node {
@@ -79,17 +138,33 @@ pub fn search_terms(
                 other => (other, false),
             };
             terms.push(SearchTerm {
-                condition: condition::of(&node)?,
+                condition: condition::of(&node, Reading::Shown)?,
                 is_negated,
                 fields: fields(&node),
+                text: node.to_string(),
+                value: only_value(&node),
             });
         }
         Ok(terms)
     })
 }
 
+fn only_value(node: &Node<'_>) -> Option<SearchValue> {
+    match node {
+        Node::Attribute { values, .. } => only_value(values),
+        Node::Term(term) => Some(SearchValue {
+            field: term.field.map(|name| name.read()).unwrap_or_default(),
+            comparison: term.comparison.to_owned(),
+            written: term.value.to_string(),
+            text: term.value.read(),
+        }),
+        _ => None,
+    }
+}
+
 fn fields(node: &Node<'_>) -> Vec<String> {
     match node {
+        Node::Attribute { .. } => vec![String::new()],
         Node::Any(nodes) | Node::All(nodes) => nodes.iter().flat_map(fields).collect(),
         Node::Not(node) | Node::Bracket(node) => fields(node),
         Node::Term(term) => {
@@ -101,6 +176,7 @@ fn fields(node: &Node<'_>) -> Vec<String> {
 fn read<T>(
     text: &str,
     variables: &BTreeMap<String, String>,
+    reading: Reading,
     make: impl FnOnce(Node<'_>) -> Result<T, Mistake>,
 ) -> Result<T, QueryError> {
     let quoted = variables.iter().map(|(name, value)| {
@@ -110,7 +186,7 @@ fn read<T>(
         )
     });
     let quoted = BTreeMap::from_iter(quoted);
-    let bound = parse::parse(text).map(|node| bind(node, &quoted));
+    let bound = parse::parse(text, reading).map(|node| bind(node, &quoted));
     let made = bound.and_then(|node| make(node.unwrap_or(Node::All(Vec::new()))));
     made.map_err(|Mistake { at, message }| {
         let position = text[..at].chars().count() + 1;
@@ -129,6 +205,10 @@ fn bind<'a>(node: Node<'a>, quoted: &'a BTreeMap<&str, String>) -> Option<Node<'
         Node::All(nodes) => each(nodes).map(Node::All),
         Node::Not(node) => bind(*node, quoted).map(|node| Node::Not(Box::new(node))),
         Node::Bracket(node) => bind(*node, quoted).map(|node| Node::Bracket(Box::new(node))),
+        Node::Attribute { values, text } => {
+            let values = Box::new(bind(*values, quoted)?);
+            Some(Node::Attribute { values, text })
+        }
         Node::Term(mut term) => {
             let name = term.value.raw.strip_prefix('$');
             match name.and_then(|name| quoted.get(name)) {
@@ -173,10 +253,18 @@ pub(crate) fn expand(tokens: &mut Vec<TokenWithSpan>) -> Result<(), QueryError> 
     let [.., name, open, argument, close] = tokens.as_slice() else {
         return Ok(());
     };
-    let is_call = matches!(&name.token, Token::Word(word) if word.value.eq_ignore_ascii_case(FUNCTION))
-        && (&open.token, &close.token) == (&Token::LParen, &Token::RParen);
+    let (Token::Word(word), Token::LParen, Token::RParen) =
+        (&name.token, &open.token, &close.token)
+    else {
+        return Ok(());
+    };
+    let is_call = word.value.eq_ignore_ascii_case(FUNCTION);
     let sql = match &argument.token {
         Token::SingleQuotedString(text) if is_call => search_condition(text, &BTreeMap::new())?,
+        Token::SingleQuotedString(text) if word.value == STORED_SEARCH => stored_condition(text)?,
+        Token::SingleQuotedString(text) if word.value == DESTRUCTIVE_SEARCH => {
+            destructive_condition(text)?
+        }
         Token::Placeholder(_) if is_call => {
             return Err(QueryError::invalid(
                 FUNCTION,

@@ -210,10 +210,6 @@ impl Reader {
         for pattern in patterns {
             // The template stays if the line has just been deleted, or is one of too many at its time.
             if let Some(example) = found.remove(&pattern.example) {
-                // JSON may have escapes in place of other characters.
-                if example.trim_start().starts_with('{') {
-                    pattern.search = search(&pattern.template, |one| one.is_ascii_alphanumeric());
-                }
                 pattern.example = example;
             }
         }
@@ -288,7 +284,7 @@ fn summary(pattern: Pattern, rows: &[Row]) -> Option<LogPattern> {
             .collect(),
         example: shown.template.clone(),
         last_us: shown.last_us,
-        search: search(&pattern.template, char::is_alphanumeric),
+        search: search(&pattern.template),
         rule,
         variants: members().map(|row| row.template.clone()).collect(),
         template: pattern.template,
@@ -317,8 +313,8 @@ fn rule<'a>(
 }
 
 /// A search for the messages that have the template's words in this order. It is only for browsing.
-fn search(template: &str, is_of_word: fn(char) -> bool) -> String {
-    let words = template.split(|character| !is_of_word(character));
+fn search(template: &str) -> String {
+    let words = template.split(|character: char| !character.is_alphanumeric());
     let words = words.filter(|word| !word.is_empty()).take(SEARCH_WORDS_MAX);
     words.fold("message:*".to_owned(), |search, word| search + word + "*")
 }

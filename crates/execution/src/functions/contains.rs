@@ -15,13 +15,22 @@ use super::internal::map_values;
 const KELVIN_SIGN: &str = "\u{212a}";
 const LONG_S: &str = "\u{17f}";
 
-/// The text that an `ILIKE` pattern searches for, if that is all it does.
-pub(crate) fn substring(pattern: &ScalarValue) -> Option<&str> {
-    let text = pattern
-        .try_as_str()??
-        .strip_prefix('%')?
-        .strip_suffix('%')?;
-    (text.is_ascii() && !text.contains(['%', '_', '\\'])).then_some(text)
+/// The text that a pattern searches for, if that is all it does.
+pub(super) fn part(pattern: &str) -> Option<String> {
+    let mut characters = pattern.strip_prefix('%')?.strip_suffix('%')?.chars();
+    let literals = std::iter::from_fn(|| {
+        Some(match characters.next()? {
+            '%' | '_' => None,
+            '\\' => (characters.next()).filter(|one| matches!(one, '%' | '_' | '\\')),
+            other => Some(other),
+        })
+    });
+    literals.collect()
+}
+
+/// The same of a constant, if the text is ASCII.
+pub(crate) fn substring(pattern: &ScalarValue) -> Option<String> {
+    part(pattern.try_as_str()??).filter(|text| text.is_ascii())
 }
 
 pub(super) fn invoke(arguments: &[ColumnarValue]) -> Result<ColumnarValue> {
@@ -30,14 +39,14 @@ pub(super) fn invoke(arguments: &[ColumnarValue]) -> Result<ColumnarValue> {
     {
         let texts = texts.cast_to(&DataType::Utf8, None)?;
         return map_values(&texts, |texts| {
-            Ok(Arc::new(search(texts.as_string(), part)))
+            Ok(Arc::new(search(texts.as_string(), &part)))
         });
     }
     internal_err!("ILIKE: the pattern is not a substring")
 }
 
 /// Searches the bytes of all rows at once, because most rows are short and few match.
-fn search(texts: &StringArray, part: &str) -> BooleanArray {
+pub(super) fn search(texts: &StringArray, part: &str) -> BooleanArray {
     let part = part.to_ascii_lowercase();
     let (finder, offsets) = (Finder::new(&part), texts.value_offsets());
     let (first, last) = (offsets[0].as_usize(), offsets[texts.len()].as_usize());

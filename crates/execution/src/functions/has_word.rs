@@ -46,7 +46,7 @@ pub(crate) fn is_word(text: &str) -> bool {
     !text.is_empty() && text.chars().all(is_in_word)
 }
 
-fn contains(text: &str, word: &Finder<'_>) -> bool {
+pub(super) fn contains(text: &str, word: &Finder<'_>) -> bool {
     // Chinese and Japanese have no spaces, so their characters end an ASCII word.
     let is_ascii = word.needle().is_ascii();
     let joins = |next: char| is_in_word(next) && !(is_ascii && is_unspaced(next));

@@ -34,6 +34,8 @@ struct Options {
     merged: BTreeMap<String, String>,
     /// Keeps only the failures that have a report of this group.
     wanted: Option<String>,
+    /// Whether a failure takes the texts that its leading report lacks from its most complete one.
+    is_filled: bool,
     /// Failures are counted together within buckets of this origin and width.
     origin_us: i64,
     width_us: i64,
@@ -85,11 +87,13 @@ fn invoke(arguments: &[ColumnarValue]) -> Result<ColumnarValue> {
         let descriptions = describe(&texts, &entries, &options)?;
         let counts = count(&texts, &descriptions, &mut entries, &options)?;
         lengths.push(counts.len());
-        for ((at, _), count) in counts {
-            let description = &descriptions[&at];
-            bytes += description.bytes + count.message.map_or(0, str::len);
+        for ((sources, _), count) in counts {
+            let [own, other] = sources.map(|at| &descriptions[&at]);
+            let filled_bytes = if options.is_filled { other.bytes } else { 0 };
+            bytes += own.bytes + filled_bytes + count.message.map_or(0, str::len);
             scope.allow_result(NAME, 1, bytes)?;
-            lists.append_value(description.values.iter().map(Option::as_deref));
+            let values = own.values.iter().zip(&other.values);
+            lists.append_value(values.map(|(own, other)| own.as_deref().or(other.as_deref())));
             messages.append_option(count.message);
             for (column, number) in
                 numbers
@@ -174,13 +178,15 @@ impl Count<'_> {
     }
 }
 
-/// The failures by the description of their leading report, and by their bucket.
+/// The descriptions of a failure's leading report and of the one that fills it, and its bucket.
+type Key = ([u32; 2], i64);
+
 fn count<'a>(
     texts: &[&'a str],
     descriptions: &Descriptions,
     entries: &mut Vec<Entry>,
     options: &Options,
-) -> Result<BTreeMap<(u32, i64), Count<'a>>> {
+) -> Result<BTreeMap<Key, Count<'a>>> {
     let described = |entry: &Entry| &descriptions[&entry.description];
     let message = |entry: &Entry| texts.get(entry.message as usize).copied();
     let identity = |entry: &Entry| {
@@ -250,8 +256,13 @@ fn count<'a>(
                 .last_us
                 .saturating_sub(options.origin_us)
                 .div_euclid(options.width_us.max(1));
+            let filler = (reports().filter(|_| options.is_filled))
+                .max_by_key(|entry| described(entry).values[4..].iter().flatten().count());
             counts
-                .entry((leader.description, bucket))
+                .entry((
+                    [leader, filler.unwrap_or(leader)].map(|it| it.description),
+                    bucket,
+                ))
                 .and_modify(|all| all.add(one))
                 .or_insert(one);
         }

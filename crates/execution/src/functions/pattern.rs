@@ -58,7 +58,7 @@ fn is_like(operator: Operator) -> bool {
 }
 
 /// The wildcards and character classes on the longest path through a pattern; 0 if it is invalid.
-fn positions(operator: Operator, pattern: &ScalarValue) -> usize {
+pub(super) fn positions(operator: Operator, pattern: &ScalarValue) -> usize {
     let text = pattern.try_as_str().flatten().unwrap_or_default();
     if is_like(operator) {
         text.matches(['_', '%']).count()
@@ -68,7 +68,15 @@ fn positions(operator: Operator, pattern: &ScalarValue) -> usize {
 }
 
 pub(crate) fn invoke(operator: Operator, call: &ScalarFunctionArgs) -> Result<ColumnarValue> {
-    let (texts, patterns) = (call.args[0].to_array(call.number_rows)?, &call.args[1]);
+    let texts = call.args[0].to_array(call.number_rows)?;
+    Ok(evaluate(operator, &texts, &call.args[1])?.into())
+}
+
+pub(super) fn evaluate(
+    operator: Operator,
+    texts: &ArrayRef,
+    patterns: &ColumnarValue,
+) -> Result<ArrayRef> {
     let constant = match patterns {
         ColumnarValue::Scalar(pattern) => positions(operator, pattern),
         ColumnarValue::Array(_) => 0,
@@ -85,7 +93,7 @@ pub(crate) fn invoke(operator: Operator, call: &ScalarFunctionArgs) -> Result<Co
                 count << 10
             };
         }
-        let bytes = width::of_rows(&texts, row..row + 1);
+        let bytes = width::of_rows(texts, row..row + 1);
         if count > QUICK_POSITIONS_MAX && bytes.saturating_mul(count) > ROW_STEPS_MAX {
             return exec_err!(
                 "a LIKE pattern or regular expression with {count} wildcards is too slow for a text of {bytes} bytes: the limit for their product is {ROW_STEPS_MAX}"
@@ -101,7 +109,7 @@ pub(crate) fn invoke(operator: Operator, call: &ScalarFunctionArgs) -> Result<Co
         }
     }
     let parts: Vec<&dyn Array> = parts.iter().map(AsRef::as_ref).collect();
-    Ok(arrow::compute::concat(&parts)?.into())
+    Ok(arrow::compute::concat(&parts)?)
 }
 
 /// Matches `texts` against the patterns from row `start` on.

@@ -28,9 +28,14 @@ pub static IS_CRAWLER: LazyLock<Arc<ScalarUDF>> =
     LazyLock::new(|| function("is_crawler", 1, Boolean, is_crawler));
 
 /// Takes the first argument, and the second, which is a constant.
-type Body = fn(&StringArray, &str) -> Result<ArrayRef>;
+pub(super) type Body = fn(&StringArray, &str) -> Result<ArrayRef>;
 
-fn function(name: &'static str, arity: usize, returns: DataType, body: Body) -> Arc<ScalarUDF> {
+pub(super) fn function(
+    name: &'static str,
+    arity: usize,
+    returns: DataType,
+    body: Body,
+) -> Arc<ScalarUDF> {
     let invoke = move |arguments: &[ColumnarValue]| {
         let (texts, constant) = match arguments {
             [texts] => (texts, ""),

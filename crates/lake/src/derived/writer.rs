@@ -228,7 +228,7 @@ mod tests {
                 "data:path:1:Kind f039c796bef005e7",
                 "data:span_kind:1 bf5a5676741b4a73",
                 "data:span_weight:1 e14db02bcc69354f",
-                "data:log_template:2 7c917ffeeb26cff4"
+                "data:log_template:3 7c917ffeeb26cff4"
             ]
         );
     }

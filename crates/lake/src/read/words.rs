@@ -1,12 +1,12 @@
 //! Looks words up in the index of a file, with one round of requests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use crate::format::attached::verified;
 use crate::words::condition::{Spelling, Word, WordCondition};
 use crate::words::directory::{Directory, Group, Stored};
-use crate::words::{Blocks, members};
+use crate::words::{Blocks, WORDS_VERSION, members};
 use crate::{FileToRead, FoundRows, LakeError, Pinned, schema};
 
 impl Pinned {
@@ -28,6 +28,7 @@ impl Pinned {
         };
         let mut words = condition.words();
         words.retain(|word| match word.spelling {
+            _ if word.is_shown && directory.words < WORDS_VERSION => false,
             Spelling::Ascii => true,
             Spelling::Unicode => directory.unicode == char::UNICODE_VERSION,
             Spelling::Folded => directory.is_folded,
@@ -54,23 +55,17 @@ impl Pinned {
             .filter_map(|(range, bytes)| Some((range.start, verified(range.start, bytes)?)))
             .collect();
         let stored = footer.file_metadata().schema_descr().columns();
+        let stored = BTreeSet::from_iter(stored.iter().map(|leaf| leaf.name()));
         let groups = directory.groups.iter().enumerate().map(|(at, group)| {
             if !wanted(at) {
                 return Vec::new();
             }
             let found = Vec::from_iter(by_column().flat_map(|words| {
-                if stored
-                    .iter()
-                    .all(|leaf| leaf.name() != words[0].column.name())
-                {
-                    return vec![0; words.len()];
-                }
                 blocks_of(group, words, &buckets).unwrap_or_else(|| vec![Blocks::MAX; words.len()])
             }));
-            let mut of = |word| {
-                words
-                    .binary_search(&word)
-                    .map_or(Blocks::MAX, |at| found[at])
+            let mut of = |word: Word| match words.binary_search(&word) {
+                _ if !stored.contains(word.column.name()) => 0,
+                at => at.map_or(Blocks::MAX, |at| found[at]),
             };
             rows_of(condition.blocks(&mut of), directory.block_rows, group.rows)
         });

@@ -26,7 +26,8 @@ pub(crate) struct Indexing {
 pub(crate) struct Collector {
     is_id: bool,
     is_key: bool,
-    has_words: bool,
+    /// The column, if its words are indexed.
+    worded: Option<Column>,
     block_rows: usize,
     rows: usize,
     pairs: Pairs,
@@ -53,7 +54,7 @@ impl Indexing {
             Collector {
                 is_id,
                 is_key,
-                has_words,
+                worded: has_words.then_some(column),
                 block_rows: self.block_rows,
                 rows: 0,
                 pairs: Pairs {
@@ -90,8 +91,9 @@ impl Collector {
             if self.is_key {
                 tokens::of_key(text).into_iter().for_each(&mut found);
             }
-            if self.has_words {
+            if let Some(column) = self.worded {
                 tokens::of_row(text, before.unwrap_or_default(), &mut found);
+                tokens::as_shown(column, text, &mut found);
             }
         }
         self.rows += values.len();

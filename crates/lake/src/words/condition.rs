@@ -29,6 +29,8 @@ pub(crate) struct Word {
     pub(crate) column: Column,
     pub(crate) hash: u64,
     pub(crate) spelling: Spelling,
+    /// Whether a value may have it only as lists show it.
+    pub(crate) is_shown: bool,
 }
 
 /// Decides which indexes are certain to have a word.
@@ -105,7 +107,22 @@ impl WordCondition {
             column,
             hash,
             spelling,
+            is_shown: false,
         }))
+    }
+
+    /// The same of the text that lists show, which the indexes of earlier releases do not cover.
+    #[must_use]
+    pub fn of_shown(self) -> Self {
+        let each = |parts: Vec<Self>| parts.into_iter().map(Self::of_shown).collect();
+        Self(match self.0 {
+            Node::Word(word) => Node::Word(Word {
+                is_shown: true,
+                ..word
+            }),
+            Node::All(parts) => Node::All(each(parts)),
+            Node::Any(parts) => Node::Any(each(parts)),
+        })
     }
 
     /// The row has this `id`.

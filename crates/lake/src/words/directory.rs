@@ -10,6 +10,7 @@ use parquet::file::metadata::{KeyValue, ParquetMetaData};
 use parquet::file::writer::SerializedFileWriter;
 use serde::{Deserialize, Serialize};
 
+use super::WORDS_VERSION;
 use super::segment::{Coding, Segment};
 use crate::format::attached;
 
@@ -23,6 +24,9 @@ pub(crate) struct Directory {
     /// Whether a word with a long s is also there with an `s`.
     #[serde(default)]
     pub(crate) is_folded: bool,
+    /// [`WORDS_VERSION`], or 0 if it lacks the words that values have only as lists show them.
+    #[serde(default)]
+    pub(crate) words: u8,
     pub(crate) block_rows: usize,
     pub(crate) groups: Vec<Group>,
 }
@@ -48,6 +52,7 @@ impl Directory {
         Self {
             unicode: char::UNICODE_VERSION,
             is_folded: true,
+            words: WORDS_VERSION,
             block_rows,
             groups: Vec::new(),
         }

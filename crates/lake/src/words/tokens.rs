@@ -1,9 +1,13 @@
 //! Splits texts into words and hashes them. Stored indexes depend on every detail of both.
 //!
 //! A row is indexed with the words of each text that a condition can derive from it: the text
-//! itself, its lower case, and the strings of a JSON document.
+//! itself, its lower case, the strings of a JSON document, and the text that lists show.
 
-use watershed_schema::prefix_of_id;
+use std::borrow::Cow;
+
+use watershed_schema::{Column, prefix_of_id};
+
+use crate::shown::{self, unescaped};
 
 const MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
 /// The bit in which ASCII letters of different case differ, in each byte.
@@ -70,6 +74,28 @@ pub(super) fn of_row(text: &str, last: &str, found: &mut impl FnMut(u64)) {
     with_colour_codes(text, last, found);
     if text.trim_ascii_start().starts_with(['{', '[']) && text.contains('\\') {
         with_colour_codes(&unescaped(text), "", found);
+    }
+}
+
+/// Reports the words that a value has only as lists show it.
+pub(super) fn as_shown(column: Column, text: &str, found: &mut impl FnMut(u64)) {
+    match column {
+        Column::HttpPath => {
+            if let Cow::Owned(path) = shown::path(text) {
+                with_colour_codes(&path, "", found);
+            }
+        }
+        // Without a colour code or wrapped JSON, `of_row` has them all.
+        Column::LogMessage
+            if text.contains('\x1b')
+                || text.contains('\\')
+                    && [r"\\", r"\u001", r"\u005"]
+                        .iter()
+                        .any(|it| text.contains(it)) =>
+        {
+            shown::each_of_line(text, |line| in_both_cases(line, "", found));
+        }
+        _ => {}
     }
 }
 
@@ -188,28 +214,6 @@ fn word_bytes(chunk: &[u8; 64]) -> u64 {
     eights.fold(0, |bits, eight| {
         bits << 8 | u64::from_le_bytes(*eight).wrapping_mul(GATHER) >> 56
     })
-}
-
-/// A JSON document with its escapes resolved. Control characters and invalid escapes become spaces.
-fn unescaped(json: &str) -> String {
-    let (mut text, mut rest) = (String::with_capacity(json.len()), json);
-    let unit = |escape: &str| u16::from_str_radix(escape.strip_prefix("\\u")?.get(..4)?, 16).ok();
-    while let Some(at) = rest.find('\\') {
-        text.push_str(&rest[..at]);
-        rest = &rest[at..];
-        let units = unit(rest).map(|first| [first, unit(&rest[6..]).unwrap_or(0)]);
-        match units.and_then(|units| char::decode_utf16(units).next()?.ok()) {
-            Some(character) => {
-                text.push(character);
-                rest = &rest[6 * character.len_utf16()..];
-            }
-            None => {
-                text.push(' ');
-                rest = &rest[rest.ceil_char_boundary(2)..];
-            }
-        }
-    }
-    text + rest
 }
 
 #[cfg(test)]

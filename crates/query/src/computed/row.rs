@@ -1,19 +1,17 @@
 //! The computed columns that depend only on their own row. Streams have them too.
 
-use datafusion::common::{Result, ScalarValue};
-use datafusion::functions::string::expr_fn::{concat, lower};
+use datafusion::common::Result;
+use datafusion::functions::string::expr_fn::lower;
 use datafusion::logical_expr::{Expr, case, when};
 use datafusion::prelude::{coalesce, lit};
-use watershed_grouping::{EARLIER_RELEASES, MESSAGE_TYPE};
-use watershed_lake::FINGERPRINT_PATHS;
 use watershed_schema::conventions::LEVELS;
 use watershed_schema::{Column, EventType};
 
-use super::{Needs, column};
+use super::{Needs, column, fingerprint};
+use crate::functions::shown::SHOWN_PATH;
 use crate::functions::spans::{CLIENT, CONSUMER, IS_REQUEST, PRODUCER, SERVER};
 use crate::functions::{
-    CHOSEN_FINGERPRINT, EARLIER_FINGERPRINT, IS_CRAWLER, JSON_GET, LOG_TEMPLATE, SPAN_KIND,
-    SPAN_WEIGHT, URL_HOST, URL_ROUTE, USER_AGENT,
+    IS_CRAWLER, JSON_GET, SPAN_KIND, SPAN_WEIGHT, URL_HOST, URL_ROUTE, USER_AGENT,
 };
 
 pub(crate) const SAMPLE_WEIGHT: &str = "sample_weight";
@@ -27,7 +25,7 @@ pub(crate) fn value(name: &str, needs: &Needs) -> Result<Option<Expr>> {
         "browser_version" => USER_AGENT.call(vec![agent(), lit("browser_version")]),
         "is_crawler" => IS_CRAWLER.call(vec![agent()]),
         "span_kind" => span_kind()?,
-        "error_fingerprint" => error_fingerprint(needs)?,
+        "error_fingerprint" => fingerprint::value(&needs.fingerprints)?,
         "is_request" => is_request(),
         "is_error" => is_error(),
         "is_product_event" => is_product_event(),
@@ -42,7 +40,7 @@ pub(crate) fn value(name: &str, needs: &Needs) -> Result<Option<Expr>> {
     }))
 }
 
-fn is_a(kind: EventType) -> Expr {
+pub(super) fn is_a(kind: EventType) -> Expr {
     column(Column::EventType).eq(lit(kind.as_str()))
 }
 
@@ -50,7 +48,7 @@ fn http_route() -> Result<Expr> {
     let has_hash_path = column(Column::HttpUrl).like(lit("%#%/%"));
     let place = when(has_hash_path, column(Column::HttpUrl)).otherwise(column(Column::HttpPath))?;
     let named = JSON_GET.call(vec![column(Column::Attributes), lit("http.route")]);
-    Ok(coalesce(vec![named, URL_ROUTE.call(vec![place])]))
+    Ok(SHOWN_PATH.call(vec![coalesce(vec![named, URL_ROUTE.call(vec![place])])]))
 }
 
 /// The spans that start the work of a service, by OpenTelemetry's conventions.
@@ -95,46 +93,6 @@ pub fn is_product_event() -> Expr {
 pub fn is_identity_call() -> Expr {
     let names = ["identify", "alias", "group"].map(lit);
     is_a(EventType::Track).and(column(Column::EventName).in_list(names.into(), false))
-}
-
-/// A metric point can have an `error_type`, but is not an exception.
-///
-/// An event keeps its fingerprint of an earlier release in a request that names it, so that stored
-/// searches, rules and statements select the same events as before.
-fn error_fingerprint(needs: &Needs) -> Result<Expr> {
-    let [kind, message, stack] =
-        [Column::ErrorType, Column::ErrorMessage, Column::ErrorStack].map(column);
-    let is_of_sentry = || column(Column::EventSource).eq(lit("sentry"));
-    let [attribute, member] =
-        FINGERPRINT_PATHS.map(|(of, path)| JSON_GET.call(vec![column(of), lit(path)]));
-    let member = when(is_of_sentry().or(is_a(EventType::Snippet)), member).end()?;
-    let chosen = |kind, message| {
-        let sent = coalesce(vec![attribute.clone(), member.clone()]);
-        CHOSEN_FINGERPRINT.call(vec![kind, message, stack.clone(), sent])
-    };
-    let mut value = when(is_a(EventType::Metric), lit(ScalarValue::Utf8(None)));
-    for release in EARLIER_RELEASES
-        .iter()
-        .filter(|_| !needs.fingerprints.is_empty())
-    {
-        let earlier = EARLIER_FINGERPRINT.call(vec![
-            kind.clone(),
-            message.clone(),
-            stack.clone(),
-            lit(*release),
-        ]);
-        let named = needs.fingerprints.iter().map(lit).collect();
-        value = value.when(earlier.clone().in_list(named, false), earlier);
-    }
-    let is_message = (is_of_sentry().and(kind.clone().is_null()))
-        .and(column(Column::EventName).eq(lit("message")))
-        .and(column(Column::LogLevel).in_list(vec![lit("error"), lit("fatal")], false));
-    let template = LOG_TEMPLATE.call(vec![column(Column::LogMessage)]);
-    let text = concat(vec![column(Column::LogLogger), lit(" "), template]);
-    let is_exception = kind.clone().is_not_null().or(stack.clone().is_not_null());
-    (value.when(is_message, chosen(lit(MESSAGE_TYPE), text)))
-        .when(is_exception, chosen(kind, message))
-        .end()
 }
 
 fn span_kind() -> Result<Expr> {

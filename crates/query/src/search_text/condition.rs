@@ -1,25 +1,18 @@
 //! Writes the tree of a search as a SQL condition. A client's text becomes only literals.
 
 use watershed_documents::duration::{self, Place};
-use watershed_lake::is_in_word;
+use watershed_grouping::{fingerprints_in, is_earlier};
+use watershed_lake::shown;
 use watershed_schema::conventions::LEVELS;
 use watershed_schema::sql::literal;
 use watershed_schema::{Column, Kind};
 
-use super::Mistake;
 use super::field::{Field, TEMPLATE_FIELD, is_known, is_message, is_word};
-use super::parse::{Node, Term, Text};
-
-/// The columns that a term without a field searches.
-const TEXTS: [Column; 7] = [
-    Column::EventName,
-    Column::ServiceName,
-    Column::LogMessage,
-    Column::ErrorMessage,
-    Column::ErrorType,
-    Column::ActorId,
-    Column::HttpPath,
-];
+use super::parse::{Node, Term};
+use super::text::{self, pattern};
+use super::{Mistake, Reading};
+use crate::fingerprint::joined_value_sql;
+use crate::functions::shown::SHOWN_PATH;
 
 /// The units that a number may have.
 #[derive(Clone, Copy)]
@@ -39,56 +32,136 @@ const BYTES: &[(&str, f64)] = &[
     ("gib", 1_073_741_824.0),
 ];
 
-pub(super) fn of(node: &Node<'_>) -> Result<String, Mistake> {
+/// `http_route` with the escapes of its path.
+const STORED_ROUTE: &str = "coalesce(json_get(attributes, 'http.route'), \
+    url_route(CASE WHEN http_url LIKE '%#%/%' THEN http_url ELSE http_path END))";
+
+/// The template of a line in release 0.1.4. No other SQL of a search has this text.
+pub(super) const EARLIER_TEMPLATE: &str = "_earlier_template(\"log_message\")";
+const FINGERPRINT: &str = "error_fingerprint";
+
+pub(super) fn of(node: &Node<'_>, reading: Reading) -> Result<String, Mistake> {
+    tree(node, reading, &|term| of_term(term, reading))
+}
+
+type OfTerm<'a> = dyn Fn(&Term<'_>) -> Result<String, Mistake> + 'a;
+
+fn tree(node: &Node<'_>, reading: Reading, leaf: &OfTerm<'_>) -> Result<String, Mistake> {
+    let of = |node| tree(node, reading, leaf);
     let joined = |nodes: &[Node<'_>], operator: &str| {
-        let parts = nodes.iter().map(|node| Ok(format!("({})", of(node)?)));
+        let parts = (nodes.iter()).map(|node| Ok(format!("({})", tree(node, reading, leaf)?)));
         Ok(parts.collect::<Result<Vec<_>, _>>()?.join(operator))
     };
     match node {
         Node::All(nodes) if nodes.is_empty() => Ok("true".to_owned()),
         Node::All(nodes) => joined(nodes, " AND "),
-        Node::Any(nodes) => templates(nodes).map_or_else(|| joined(nodes, " OR "), Ok),
+        Node::Any(nodes) => one_list(nodes, reading).map_or_else(|| joined(nodes, " OR "), Ok),
         Node::Not(node) => Ok(format!("({}) IS NOT TRUE", of(node)?)),
         Node::Bracket(node) => of(node),
-        Node::Term(term) if term.field.is_some_and(|name| is_word(&name.read())) => {
-            whole_words(term)
-        }
-        Node::Term(term) => {
-            let field = term.field.map(Field::of).transpose()?;
-            check_foreign_syntax(term)?;
-            let Some(field) = field else {
-                return Ok(free_text(term.value));
-            };
-            let (text, is_quoted) = (term.value.read(), term.value.is_quoted);
-            let is_part = term.comparison.is_empty() && (is_quoted || !text.contains('*'));
-            if is_part && term.field.is_some_and(|name| is_message(&name.read())) {
-                let pattern = literal(&format!("%{}%", pattern(&text, true)));
-                return Ok(format!("log_message ILIKE {pattern}"));
-            }
-            let places = [field.of_resource(), Some(field)].into_iter().flatten();
-            let any = places.map(|field| of_field(&field, term));
-            Ok(any.collect::<Result<Vec<_>, _>>()?.join(" OR "))
+        Node::Term(term) => leaf(term),
+        Node::Attribute { values, text } => {
+            let text = text::anywhere(*text, reading);
+            // A value that no attribute can be compared with is only text.
+            let attribute = tree(values, reading, &of_attribute).ok();
+            Ok(attribute.map_or_else(|| text.clone(), |sql| format!("{text} OR ({sql})")))
         }
     }
 }
 
-/// One list for alternatives that are all templates, so that a rule computes that of an event once.
-fn templates(nodes: &[Node<'_>]) -> Option<String> {
-    let (mut sql, mut values) = (String::new(), Vec::new());
+fn of_attribute(term: &Term<'_>) -> Result<String, Mistake> {
+    check_foreign_syntax(term)?;
+    let name = term.field.map(|name| name.read()).unwrap_or_default();
+    let places = Field::in_any_case(&name).map(|field| (field, term.value.read()));
+    any_of(places, term, Reading::Shown)
+}
+
+fn of_term(term: &Term<'_>, reading: Reading) -> Result<String, Mistake> {
+    let name = term.field.map(|name| name.read()).unwrap_or_default();
+    if is_word(&name) {
+        check_foreign_syntax(term)?;
+        return text::whole_words(term, reading);
+    }
+    let field = term.field.map(Field::of).transpose()?;
+    check_foreign_syntax(term)?;
+    let Some(field) = field else {
+        return Ok(text::anywhere(term.value, reading));
+    };
+    let value = term.value.read();
+    let is_any = value == "*" && !term.value.is_quoted;
+    if is_message(&name) && term.comparison.is_empty() && !is_any {
+        return Ok(text::in_message(term.value, reading));
+    }
+    let path = shown::path(&value).into_owned();
+    let is_plain = |one: char| one.is_ascii_alphanumeric() || "/*-_.:".contains(one);
+    let decodes = reading == Reading::Shown && term.comparison.is_empty();
+    let (field, other) = match field.column {
+        TEMPLATE_FIELD | FINGERPRINT if reading == Reading::Stored => of_release(field, &value),
+        "http_route" if reading == Reading::Stored => (field.read_from(STORED_ROUTE), None),
+        "http_route" if decodes && path != value => (field.clone(), Some((field, path))),
+        "http_path" if decodes && !value.chars().all(is_plain) => {
+            let decoded = format!("{}(http_path)", SHOWN_PATH.name());
+            (field.clone(), Some((field.read_from(decoded), path)))
+        }
+        _ => {
+            let other = field.of_resource().map(|it| (it, value.clone()));
+            (field, other)
+        }
+    };
+    any_of(other.into_iter().chain([(field, value)]), term, reading)
+}
+
+fn any_of(
+    places: impl IntoIterator<Item = (Field, String)>,
+    term: &Term<'_>,
+    reading: Reading,
+) -> Result<String, Mistake> {
+    let any = (places.into_iter()).map(|(field, value)| of_field(&field, &value, term, reading));
+    Ok(any.collect::<Result<Vec<_>, _>>()?.join(" OR "))
+}
+
+/// The places at which a template or a fingerprint has the rows that it had in release 0.1.4.
+fn of_release(field: Field, value: &str) -> (Field, Option<(Field, String)>) {
+    if field.column == TEMPLATE_FIELD {
+        (
+            field.clone(),
+            Some((field.read_from(EARLIER_TEMPLATE), value.to_owned())),
+        )
+    } else if fingerprints_in(value).any(|name| !is_earlier(name)) {
+        (
+            field.read_from(format!("coalesce({}, {FINGERPRINT})", joined_value_sql())),
+            None,
+        )
+    } else {
+        (field, None)
+    }
+}
+
+/// One list for alternatives that are all templates or fingerprints, so that a rule computes that of an event once.
+fn one_list(nodes: &[Node<'_>], reading: Reading) -> Option<String> {
+    let mut lists = std::collections::BTreeMap::<_, Vec<_>>::new();
     for node in nodes {
         let Node::Term(term) = node else {
             return None;
         };
-        let field = Field::of(term.field?).ok()?;
+        let (field, value) = (Field::of(term.field?).ok()?, term.value.read());
         let is_literal = term.value.is_quoted || !term.value.raw.contains('*');
-        if field.column != TEMPLATE_FIELD || !term.comparison.is_empty() || !is_literal {
+        if ![TEMPLATE_FIELD, FINGERPRINT].contains(&field.column)
+            || !term.comparison.is_empty()
+            || !is_literal
+        {
             return None;
         }
         check_foreign_syntax(term).ok()?;
-        sql = field.sql();
-        values.push(literal(&term.value.read()));
+        let (field, other) = match reading {
+            Reading::Stored => of_release(field, &value),
+            Reading::Shown => (field, None),
+        };
+        for field in other.map(|(other, _)| other).into_iter().chain([field]) {
+            lists.entry(field.sql()).or_default().push(literal(&value));
+        }
     }
-    Some(format!("{sql} IN ({})", values.join(", ")))
+    let any = (lists.iter()).map(|(sql, values)| format!("{sql} IN ({})", values.join(", ")));
+    Some(Vec::from_iter(any).join(" OR "))
 }
 
 /// Refuses the syntax of other tools, which would be searched as text.
@@ -135,63 +208,13 @@ fn check_foreign_syntax(term: &Term<'_>) -> Result<(), Mistake> {
     )
 }
 
-/// A pattern for `LIKE`. `*` is a wildcard outside quotes.
-fn pattern(text: &str, is_quoted: bool) -> String {
-    let escaped = text
-        .replace('\\', r"\\")
-        .replace('%', r"\%")
-        .replace('_', r"\_");
-    if is_quoted {
-        escaped
-    } else {
-        escaped.replace('*', "%")
-    }
-}
-
-fn free_text(value: Text<'_>) -> String {
-    let mut readings = vec![value.read()];
-    // `"C:\new"` may be a path, or have a line break.
-    if readings[0].contains(['\n', '\r']) && value.raw.contains('\\') {
-        readings.push(value.raw.to_owned());
-    }
-    let mut any = Vec::new();
-    for text in readings {
-        let pattern = literal(&format!("%{}%", pattern(&text, value.is_quoted)));
-        any.extend(TEXTS.map(|column| format!("{} ILIKE {pattern}", column.name())));
-    }
-    if value.raw.len() == 32 && value.raw.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-        any.push(format!("trace_id = {}", literal(&value.raw.to_lowercase())));
-    }
-    any.join(" OR ")
-}
-
-/// The words between the first and the last are whole in any case.
-fn whole_words(term: &Term<'_>) -> Result<String, Mistake> {
-    check_foreign_syntax(term)?;
-    let text = term.value.read().to_lowercase();
-    let mut words = text
-        .split(|one| !is_in_word(one))
-        .filter(|word| !word.is_empty());
-    let ends = [words.next(), words.next_back()];
-    if ends[0].is_none()
-        || !term.comparison.is_empty()
-        || !term.value.is_quoted && text.contains('*')
-    {
-        return Mistake::at(
-            term.value.at,
-            "word: takes a word or a phrase, without a wildcard or a comparison",
-        );
-    }
-    let mut all = vec![free_text(term.value)];
-    for word in ends.into_iter().flatten().map(literal) {
-        let any = TEXTS.map(|column| format!("has_word(lower({}), {word})", column.name()));
-        all.push(any.join(" OR "));
-    }
-    Ok(format!("({})", all.join(") AND (")))
-}
-
-fn of_field(field: &Field, term: &Term<'_>) -> Result<String, Mistake> {
-    let (value, column) = (term.value.read(), field.sql());
+fn of_field(
+    field: &Field,
+    value: &str,
+    term: &Term<'_>,
+    reading: Reading,
+) -> Result<String, Mistake> {
+    let column = field.sql();
     let read = |function| match &field.path {
         Some(path) => format!("{function}({column}, {})", literal(path)),
         None => column.clone(),
@@ -205,8 +228,8 @@ fn of_field(field: &Field, term: &Term<'_>) -> Result<String, Mistake> {
         )
     };
     if !term.value.is_quoted && value.contains('*') {
-        let (text, pattern) = (read("json_get"), literal(&pattern(&value, false)));
-        return match (value.as_str(), field.kind) {
+        let (text, pattern) = (read("json_get"), literal(&pattern(value, false)));
+        return match (value, field.kind) {
             _ if !is_equality => wrong("a value that can be compared"),
             ("*", _) => Ok(format!("{text} IS NOT NULL")),
             (_, Kind::Bytes) => wrong("*, the only search in bytes"),
@@ -214,7 +237,7 @@ fn of_field(field: &Field, term: &Term<'_>) -> Result<String, Mistake> {
         };
     }
     match field.kind {
-        Kind::Text if field.column == Column::LogLevel.name() => level(&value, operator)
+        Kind::Text if field.column == Column::LogLevel.name() => level(value, operator)
             .map_or_else(
                 || wrong("one of trace, debug, info, warn, error, fatal"),
                 Ok,
@@ -222,7 +245,7 @@ fn of_field(field: &Field, term: &Term<'_>) -> Result<String, Mistake> {
         Kind::Json | Kind::Payload if is_equality && field.path.is_some() => {
             let path = literal(field.path.as_deref().unwrap_or_default());
             let has = |text: &String| format!("json_has({column}, {path}, {})", literal(text));
-            let mut any = Vec::from_iter(spellings(&value).iter().map(has));
+            let mut any = Vec::from_iter(spellings(value).iter().map(has));
             if [Column::DbBefore, Column::DbAfter]
                 .map(Column::name)
                 .contains(&field.column)
@@ -230,12 +253,14 @@ fn of_field(field: &Field, term: &Term<'_>) -> Result<String, Mistake> {
                 any.push(format!(
                     "{} ~ {}",
                     read("json_get"),
-                    literal(&in_array(&value))
+                    literal(&in_array(value))
                 ));
             }
+            let class = statuses(value).filter(|_| reading == Reading::Shown);
+            any.extend(class.map(|class| format!("{} {class}", read("json_number"))));
             Ok(any.join(" OR "))
         }
-        Kind::Json | Kind::Payload if field.path.is_some() => match number(&value, Units::None) {
+        Kind::Json | Kind::Payload if field.path.is_some() => match number(value, Units::None) {
             Some(number) => Ok(format!("{} {operator} {number}", read("json_number"))),
             None => wrong("a number"),
         },
@@ -245,15 +270,12 @@ fn of_field(field: &Field, term: &Term<'_>) -> Result<String, Mistake> {
         Kind::Int
             if is_equality
                 && field.column == Column::HttpStatus.name()
-                && let [class @ b'1'..=b'5', b'x' | b'X', b'x' | b'X'] = value.as_bytes() =>
+                && let Some(class) = statuses(value) =>
         {
-            Ok(format!(
-                "{column} BETWEEN {0}00 AND {0}99",
-                char::from(*class)
-            ))
+            Ok(format!("{column} {class}"))
         }
         Kind::Int | Kind::Int32 | Kind::Float => {
-            match (number(&value, units(field.column)), units(field.column)) {
+            match (number(value, units(field.column)), units(field.column)) {
                 (Some(number), _) => Ok(format!("{column} {operator} {number}")),
                 (None, Units::None) => wrong("a number"),
                 (None, Units::Milliseconds) => {
@@ -270,14 +292,22 @@ fn of_field(field: &Field, term: &Term<'_>) -> Result<String, Mistake> {
             _ => wrong("true or false"),
         },
         Kind::Time
-            if arrow::compute::kernels::cast_utils::string_to_datetime(&chrono::Utc, &value)
+            if arrow::compute::kernels::cast_utils::string_to_datetime(&chrono::Utc, value)
                 .is_err() =>
         {
             wrong("a time such as 2026-03-01T12:00:00Z")
         }
         Kind::Bytes => wrong("*, the only search in bytes"),
-        _ => Ok(format!("{column} {operator} {}", literal(&value))),
+        _ => Ok(format!("{column} {operator} {}", literal(value))),
     }
+}
+
+/// The comparison for a class such as `5xx`.
+fn statuses(value: &str) -> Option<String> {
+    let [class @ b'1'..=b'5', b'x' | b'X', b'x' | b'X'] = value.as_bytes() else {
+        return None;
+    };
+    Some(format!("BETWEEN {0}00 AND {0}99", char::from(*class)))
 }
 
 /// Levels are compared by severity.

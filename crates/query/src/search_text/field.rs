@@ -1,10 +1,12 @@
 //! The fields of a search: columns, paths into JSON, and the names of OpenTelemetry.
 
 use watershed_schema::conventions::ATTRIBUTES;
+use watershed_schema::sql::literal;
 use watershed_schema::{COMPUTED, Column, Kind};
 
 use super::Mistake;
 use super::parse::Text;
+use crate::functions::shown::{FOUND_KEY, IN_ANY_CASE};
 use crate::messages::closest;
 
 const MESSAGE: &str = "message";
@@ -34,11 +36,14 @@ const NAMESPACES: &str = "client code db enduser error exception feature_flag ge
 const OF_RESOURCES: &str = "aws browser cloud container deployment device faas host k8s os process \
     service telemetry user_agent";
 
+#[derive(Clone)]
 pub(super) struct Field {
     pub(super) column: &'static str,
     pub(super) kind: Kind,
     pub(super) path: Option<String>,
     may_be_of_resource: bool,
+    /// SQL that is read in place of the column.
+    source: Option<String>,
 }
 
 impl Field {
@@ -49,10 +54,31 @@ impl Field {
 
     /// SQL for its column.
     pub(super) fn sql(&self) -> String {
-        match self.column {
-            TEMPLATE_FIELD => "log_template(log_message)".to_owned(),
-            column => format!("\"{column}\""),
+        match (&self.source, self.column) {
+            (Some(source), _) => source.clone(),
+            (None, TEMPLATE_FIELD) => "log_template(log_message)".to_owned(),
+            (None, column) => format!("\"{column}\""),
         }
+    }
+
+    /// The same field, with the values of this SQL.
+    pub(super) fn read_from(self, source: impl Into<String>) -> Self {
+        let source = Some(source.into());
+        Self { source, ..self }
+    }
+
+    /// The places of an attribute whose name may be in any case.
+    pub(super) fn in_any_case(name: &str) -> [Self; 3] {
+        [Column::Attributes, Column::Properties, Column::LogMessage].map(|column| {
+            let (function, column) = (IN_ANY_CASE.name(), column.name());
+            Self {
+                column,
+                kind: Kind::Json,
+                path: Some(FOUND_KEY.to_owned()),
+                may_be_of_resource: false,
+                source: Some(format!("{function}({column}, {})", literal(name))),
+            }
+        })
     }
 
     /// The second place of an attribute that a resource can have.
@@ -104,6 +130,7 @@ fn find(name: &str) -> Option<Field> {
             kind,
             path: path.map(str::to_owned),
             may_be_of_resource: false,
+            source: None,
         })
     };
     let other_names = ATTRIBUTES

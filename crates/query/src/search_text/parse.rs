@@ -7,7 +7,9 @@
 //! one  = ( "NOT" | "-" ) one | [ field ":" ] ( "(" any ")" | [ comparison ] value )
 //! ```
 
-use super::Mistake;
+use std::fmt;
+
+use super::{Mistake, Reading};
 
 const BYTES_MAX: usize = 8 << 10;
 const TERMS_MAX: usize = 100;
@@ -22,6 +24,63 @@ pub(super) enum Node<'a> {
     /// Several terms in brackets, which one event must match together.
     Bracket(Box<Self>),
     Term(Term<'a>),
+    /// `Name:value` whose name is no field. It is an attribute, or text as in `KeyError:cart`.
+    Attribute {
+        values: Box<Self>,
+        text: Text<'a>,
+    },
+}
+
+impl Node<'_> {
+    pub(super) fn has_negation(&self) -> bool {
+        match self {
+            Self::Any(nodes) | Self::All(nodes) => nodes.iter().any(Self::has_negation),
+            Self::Bracket(node) | Self::Attribute { values: node, .. } => node.has_negation(),
+            Self::Not(_) => true,
+            Self::Term(_) => false,
+        }
+    }
+
+    /// The same for the terms that are alternatives when only spaces separate them.
+    fn alternative(&self) -> Option<String> {
+        use super::field::{canonical, is_message, is_word};
+        match self {
+            Self::Attribute { values, .. } => {
+                values.alternative().map(|it| it.to_lowercase() + ":")
+            }
+            Self::Term(term) if term.comparison.is_empty() => {
+                let name = term.field?.read();
+                (!is_message(&name) && !is_word(&name)).then(|| canonical(&name))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// A search with the same meaning.
+impl fmt::Display for Node<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let joined =
+            |nodes: &[Self], by| Vec::from_iter(nodes.iter().map(Self::to_string)).join(by);
+        match self {
+            Self::Any(nodes) => write!(out, "({})", joined(nodes, " OR ")),
+            Self::All(nodes) => write!(out, "({})", joined(nodes, " AND ")),
+            Self::Not(node) => write!(out, "NOT {node}"),
+            Self::Bracket(node) => node.fmt(out),
+            Self::Attribute { text, .. } => text.fmt(out),
+            Self::Term(term) => {
+                (term.field.iter()).try_for_each(|name| write!(out, "{name}:"))?;
+                write!(out, "{}{}", term.comparison, term.value)
+            }
+        }
+    }
+}
+
+impl fmt::Display for Text<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let quote = if self.is_quoted { "\"" } else { "" };
+        write!(out, "{quote}{}{quote}", self.raw)
+    }
 }
 
 #[derive(Debug)]
@@ -66,12 +125,13 @@ impl Text<'_> {
     }
 }
 
-pub(super) fn parse(text: &str) -> Result<Node<'_>, Mistake> {
+pub(super) fn parse(text: &str, reading: Reading) -> Result<Node<'_>, Mistake> {
     if text.len() > BYTES_MAX {
         return Mistake::at(0, format!("has {} bytes, limit {BYTES_MAX}", text.len()));
     }
     let mut parser = Parser {
         text,
+        reading,
         at: 0,
         terms: 0,
         depth: 0,
@@ -89,6 +149,7 @@ pub(super) fn parse(text: &str) -> Result<Node<'_>, Mistake> {
 
 struct Parser<'a> {
     text: &'a str,
+    reading: Reading,
     at: usize,
     terms: usize,
     depth: usize,
@@ -149,14 +210,7 @@ impl<'a> Parser<'a> {
         while groups.is_empty() || !self.is_at_end_of_list() {
             let is_bracket = self.rest().starts_with('(');
             let node = self.one(field)?;
-            let name = match &node {
-                Node::Term(term) if term.comparison.is_empty() && !is_bracket => term.field,
-                _ => None,
-            };
-            let name = name.map(|name| name.read());
-            let name =
-                name.filter(|name| !super::field::is_message(name) && !super::field::is_word(name));
-            let name = name.map(|name| super::field::canonical(&name));
+            let name = node.alternative().filter(|_| !is_bracket);
             match (groups.iter_mut()).find(|(known, _)| known.is_some() && *known == name) {
                 Some((_, values)) => values.push(node),
                 None => groups.push((name, vec![node])),
@@ -203,8 +257,16 @@ impl<'a> Parser<'a> {
             return self.nested(|parser| Ok(Node::Not(Box::new(parser.one(outer)?))));
         }
         let field = outer.or_else(|| self.field());
+        let attribute = field.is_none().then(|| self.attribute()).flatten();
+        let node = attribute.map_or_else(|| self.values(field), Ok)?;
+        self.skip_space();
+        Ok(node)
+    }
+
+    /// A term, or several in brackets.
+    fn values(&mut self, field: Option<Text<'a>>) -> Result<Node<'a>, Mistake> {
         let start = self.at;
-        let node = if self.take("(") {
+        Ok(if self.take("(") {
             self.skip_space();
             let node = self.nested(|parser| parser.any(field))?;
             if !self.take(")") {
@@ -216,9 +278,36 @@ impl<'a> Parser<'a> {
             }
         } else {
             self.term(field)?
+        })
+    }
+
+    /// Takes a name that is no field, its colon and its values, if they come next.
+    fn attribute(&mut self) -> Option<Node<'a>> {
+        let (start, terms) = (self.at, self.terms);
+        let is_in_name = |one: char| one.is_alphanumeric() || "_.-".contains(one);
+        let rest = self.rest().trim_start_matches(is_in_name);
+        let text = |raw| Text {
+            at: start,
+            raw,
+            is_quoted: false,
         };
-        self.skip_space();
-        Ok(node)
+        let name = text(&self.text[start..self.text.len() - rest.len()]);
+        let value = rest.strip_prefix(':')?;
+        let is_value = |first: char| !first.is_whitespace() && !":\\)".contains(first);
+        if self.reading == Reading::Stored
+            || !name.raw.starts_with(char::is_alphabetic)
+            || !value.starts_with(is_value)
+            || value.starts_with("//")
+        {
+            return None;
+        }
+        self.at += name.raw.len() + 1;
+        let Ok(values) = self.values(Some(name)).map(Box::new) else {
+            (self.at, self.terms) = (start, terms);
+            return None;
+        };
+        let text = text(&self.text[start..self.at]);
+        Some(Node::Attribute { values, text })
     }
 
     /// Takes a name and its colon, if they come next.

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use watershed_schema::Column;
 
+use super::Reading;
 use super::field::{canonical, is_message, is_word};
 use super::parse::{Node, Term};
 use crate::QueryError;
@@ -26,8 +27,8 @@ pub struct SearchPurpose {
 /// # Errors
 /// When it is not valid.
 pub fn search_purpose(text: &str) -> Result<SearchPurpose, QueryError> {
-    super::read(text, &BTreeMap::new(), |node| {
-        super::condition::of(&node)?;
+    super::read(text, &BTreeMap::new(), Reading::Stored, |node| {
+        super::condition::of(&node, Reading::Stored)?;
         let terms = terms(&node, false);
         Ok(SearchPurpose {
             texts: texts(&node, false),
@@ -48,7 +49,7 @@ fn terms<'a>(node: &'a Node<'a>, is_negated: bool) -> Vec<(&'a Term<'a>, bool)> 
             (nodes.iter().flat_map(|node| terms(node, is_negated))).collect()
         }
         Node::Not(node) => terms(node, !is_negated),
-        Node::Bracket(node) => terms(node, is_negated),
+        Node::Bracket(node) | Node::Attribute { values: node, .. } => terms(node, is_negated),
         Node::Term(term) => vec![(term, is_negated)],
     }
 }
@@ -61,7 +62,7 @@ fn texts(node: &Node<'_>, is_negated: bool) -> Vec<String> {
             .max_by_key(|texts| texts.iter().map(String::len).min())
             .unwrap_or_default(),
         Node::Not(node) => texts(node, !is_negated),
-        Node::Bracket(node) => of(node),
+        Node::Bracket(node) | Node::Attribute { values: node, .. } => of(node),
         Node::Term(term) => {
             let is_text = term.field.map(|name| name.read()).is_none_or(|name| {
                 let messages = [Column::LogMessage, Column::ErrorMessage].map(Column::name);

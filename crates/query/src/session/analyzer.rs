@@ -59,7 +59,7 @@ impl AnalyzerRule for BeforeCoercion {
                 aggregate_orders::correct(expr);
                 text_numbers::read_paths_as_numbers(expr, schema);
                 text_numbers::compare_ids_as_text(expr, schema);
-                ids::ignore_case(expr);
+                ids::add_spellings(expr);
                 regexes::correct(expr);
                 similar_to::correct(expr);
                 times::extract_fields(expr, schema);

@@ -9,7 +9,7 @@ use watershed_actors::now_us;
 use watershed_query::search_purpose;
 use watershed_reports::time;
 use watershed_schema::proto::{DeleteMatchingRequest, DeleteTextRequest, PeerDeleteFilter};
-use watershed_schema::sql::literal;
+use watershed_schema::sql::{DESTRUCTIVE_SEARCH, literal};
 use watershed_schema::{Column, DeletedRows, Row, TenantId, Value};
 
 use super::text::Text;
@@ -61,7 +61,7 @@ impl Matching {
         } else {
             None
         };
-        let condition = format!("search({})", literal(&request.search));
+        let condition = format!("{DESTRUCTIVE_SEARCH}({})", literal(&request.search));
         Ok(Self {
             text: Text::searched(&purpose.texts),
             doubt,

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 use watershed_policy::{Action, Fates, Rule};
-use watershed_query::{TEMPLATE_FIELD, search_condition, search_terms};
+use watershed_query::{TEMPLATE_FIELD, search_terms, stored_condition};
 use watershed_schema::conventions::ATTRIBUTES;
 use watershed_schema::sql::literal;
 use watershed_schema::{BatchBuilder, Column, EventWriter, Kind, TenantId};
@@ -88,7 +88,7 @@ impl<'a> Removals<'a> {
     }
 
     fn change_free_text(&self) -> bool {
-        let sql = search_condition("a", &BTreeMap::new()).unwrap_or_default();
+        let sql = stored_condition("a").unwrap_or_default();
         let mut searched = sql.split([' ', '(']).filter_map(Column::from_name);
         searched.any(|column| self.columns.contains(&column))
     }

@@ -16,6 +16,7 @@ use watershed_schema::Column;
 use watershed_supervision::boxed;
 
 use super::conditions::{PATTERN_BYTES_MAX, is_comparison};
+use crate::functions::shown::{IN_ANY_CASE, SHOWN_PATH, SHOWS, Test};
 use crate::functions::{has_word, json_syntax};
 use crate::{Optimization, runtime};
 
@@ -24,7 +25,12 @@ const PARTS_MAX: usize = 32;
 /// Levels of `AND` and `OR` that are examined.
 const DEPTH_MAX: usize = 64;
 /// Nearly every block has a given value of these, and their dictionaries compare it quickly.
-const COMMON: [Column; 3] = [Column::EventName, Column::ServiceName, Column::ErrorType];
+const COMMON: [Column; 4] = [
+    Column::EventName,
+    Column::ServiceName,
+    Column::ErrorType,
+    Column::HttpMethod,
+];
 
 type Expr = Arc<dyn PhysicalExpr>;
 
@@ -86,12 +92,19 @@ fn within(condition: &Expr, depth_max: usize) -> Option<WordCondition> {
 }
 
 fn of_words(condition: &Expr, depth_max: usize) -> Option<WordCondition> {
+    if let Some([text, name, mode, pattern, before @ ..]) = arguments(condition, SHOWS) {
+        let test = Test::of(constant(name)?, constant(mode)?, constant(pattern)?)?;
+        let is_plain =
+            column(text) == Some(test.column) && before.iter().all(|it| it.is::<ColumnExpr>());
+        let is_quick = test.pattern.len() <= PATTERN_BYTES_MAX && !test.is_slow();
+        return (is_plain && is_quick).then(|| of_test(&test));
+    }
     if let Some([text, word]) = arguments(condition, "has_word") {
         let word = constant(word).filter(|word| has_word::is_word(word))?;
         return Some(WordCondition::has_words(indexed(text)?, word));
     }
     if let Some([json, path, value]) = arguments(condition, "json_has") {
-        let column = constant(path).and(column(json));
+        let column = constant(path).and(column(document(json)));
         let column = column.filter(|column| WordCondition::COLUMNS.contains(column))?;
         return Some(WordCondition::has_words(column, constant(value)?));
     }
@@ -119,8 +132,31 @@ fn of_words(condition: &Expr, depth_max: usize) -> Option<WordCondition> {
     }
 }
 
+fn of_test(test: &Test<'_>) -> WordCondition {
+    let parts = WordCondition::is_like(test.column, test.pattern);
+    let words = test.words.iter();
+    let words = WordCondition::all(words.map(|word| WordCondition::has_words(test.column, word)));
+    WordCondition::all(match test.column {
+        Column::LogMessage => [parts.of_shown(), words],
+        Column::HttpPath => [parts.of_shown(), words.of_shown()],
+        _ => [parts, words],
+    })
+}
+
+/// The JSON that has all values of this one.
+fn document(json: &Expr) -> &Expr {
+    match arguments(json, IN_ANY_CASE.name()) {
+        Some([whole, path]) if constant(path).is_some() => whole,
+        _ => json,
+    }
+}
+
 fn equal(text: &Expr, value: &Expr) -> Option<WordCondition> {
     let value = constant(value)?;
+    if let Some([path]) = arguments(text, SHOWN_PATH.name()) {
+        let path = column(path).filter(|column| *column == Column::HttpPath)?;
+        return Some(WordCondition::has_words(path, value).of_shown());
+    }
     if column(text) == Some(Column::Id) {
         return Some(WordCondition::has_id(value));
     }

@@ -16,6 +16,7 @@ use crate::format::encoding::Grade;
 use crate::format::paths::Folders;
 use crate::maintenance::expire::gone;
 use crate::storage::Files;
+use crate::words::WORDS_VERSION;
 use crate::{FileToRead, LakeError, SERIES_INDEX_VERSION};
 
 /// The prefix of a settled file's name, which is the only record of its grade.
@@ -27,7 +28,6 @@ const LAYOUT: &str = "v2-";
 /// layout after the kind, and its [`Versions`] at the end, where release 0.1.3 ignores them.
 pub(crate) struct Name<'a> {
     pub(crate) kind: &'a str,
-    has_layout: bool,
     /// From the UUID of the round on.
     pub(crate) rest: &'a str,
 }
@@ -38,16 +38,16 @@ impl<'a> Name<'a> {
         let (kind, rest) = name.split_once('-').unwrap_or_default();
         Self {
             kind,
-            has_layout: rest.starts_with(LAYOUT),
             rest: rest.strip_prefix(LAYOUT).unwrap_or(rest),
         }
     }
 }
 
-/// The versions of a settled file's index of series and of its templates: `s1-t2`. Release 0.1.4 reads
-/// only the last.
+/// The versions of a settled file's indexes of words and of series, and of its templates: `w1-s1-t2`.
+/// Release 0.1.4 reads only the last.
 #[derive(Clone, Copy)]
 pub(super) struct Versions {
+    pub(super) words: Option<u8>,
     pub(super) series: Option<u8>,
     pub(super) templates: Option<u8>,
 }
@@ -55,24 +55,26 @@ pub(super) struct Versions {
 impl Versions {
     pub(super) fn written_by(files: &Files) -> Self {
         Self {
+            words: Some(WORDS_VERSION),
             series: files.series_indexer.as_ref().map(|_| SERIES_INDEX_VERSION),
             templates: Some(TEMPLATE_VERSION),
         }
     }
 
     fn of(name: &Name<'_>) -> Self {
-        let mut parts = name.rest.trim_end_matches(".parquet").rsplit('-');
-        let mut next = |prefix| parts.next()?.strip_prefix(prefix)?.parse().ok();
-        let templates = next('t');
+        let parts = name.rest.trim_end_matches(".parquet").rsplit('-');
+        let of = |prefix| (parts.clone()).find_map(|part| part.strip_prefix(prefix)?.parse().ok());
         Self {
-            series: next('s'),
-            templates,
+            words: of('w'),
+            series: of('s'),
+            templates: of('t'),
         }
     }
 }
 
 impl fmt::Display for Versions {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        (self.words.iter()).try_for_each(|version| write!(out, "w{version}-"))?;
         (self.series.iter()).try_for_each(|version| write!(out, "s{version}-"))?;
         (self.templates.iter()).try_for_each(|version| write!(out, "t{version}"))
     }
@@ -102,13 +104,9 @@ impl FileToRead {
 pub(super) fn is_outdated(path: &str, event_type: &str, current: Versions) -> bool {
     let name = Name::of(path);
     let own = Versions::of(&name);
-    // Points have neither slices nor derived columns.
-    let gains = if event_type == EventType::Metric.as_str() {
-        own.series < current.series
-    } else {
-        !name.has_layout
-            || event_type == EventType::Log.as_str() && own.templates < current.templates
-    };
+    let gains = own.words < current.words
+        || event_type == EventType::Metric.as_str() && own.series < current.series
+        || event_type == EventType::Log.as_str() && own.templates < current.templates;
     name.kind == SETTLED && gains
 }
 

@@ -268,7 +268,11 @@ mod tests {
 
     fn versions(series: Option<u8>) -> Versions {
         let templates = Some(crate::derived::TEMPLATE_VERSION);
-        Versions { series, templates }
+        Versions {
+            words: Some(1),
+            series,
+            templates,
+        }
     }
 
     #[test]
@@ -282,7 +286,7 @@ mod tests {
         ] {
             let mut points = closed(&[1]);
             points.partition.event_type = "metric".to_owned();
-            points.files[0].path = format!("data/settled-v2-0{end}.parquet");
+            points.files[0].path = format!("data/settled-v2-0-w1{end}.parquet");
             let picked = outdated(vec![points], &LIMITS, 1, versions(Some(2)));
             assert_eq!(picked.len(), count, "{end}");
         }
@@ -291,10 +295,10 @@ mod tests {
     #[test]
     fn files_of_an_earlier_release_settle_again_newest_first_within_the_target() {
         let old = |bytes| with_settled_first(closed(&[bytes]));
-        let (mut points, mut current) = (old(1), old(2));
-        points.partition.event_type = "metric".to_owned();
-        current.files[0].path = "data/settled-v2-0.parquet".to_owned();
-        let partitions = vec![old(50), old(40), old(30), closed(&[3]), points, current];
+        let (mut last, mut current) = (old(30), old(2));
+        last.files[0].path = "data/settled-v2-0-t3.parquet".to_owned();
+        current.files[0].path = "data/settled-v2-0-w1-t3.parquet".to_owned();
+        let partitions = vec![old(50), old(40), last, closed(&[3]), current];
         let picked = outdated(partitions, &LIMITS, 1, versions(None));
         assert_eq!(Vec::from_iter(picked.iter().map(Group::bytes)), [30, 40]);
     }
@@ -306,7 +310,7 @@ mod tests {
         for (end, count) in [("", 1), (&older, 1), (&same, 0), (&newer, 0)] {
             let mut logs = closed(&[1]);
             logs.partition.event_type = "log".to_owned();
-            logs.files[0].path = format!("data/settled-v2-0{end}.parquet");
+            logs.files[0].path = format!("data/settled-v2-0-w1{end}.parquet");
             let picked = outdated(vec![logs], &LIMITS, 1, versions(Some(1)));
             assert_eq!(picked.len(), count, "{end}");
         }
