@@ -2,7 +2,10 @@
 
 import { json, sql } from "../lib/api.js";
 import { h } from "../lib/dom.js";
+import { inEnvironment } from "../lib/environment.js";
 import { isEmpty } from "../lib/lookup.js";
+import { searchSql } from "../lib/search.js";
+import { bounds, currentRange } from "../lib/time.js";
 import { currentView, link, linkWith, param } from "../lib/url.js";
 import { empty, linkButton } from "./parts.js";
 
@@ -20,14 +23,34 @@ export async function neverSent(things, where, signal) {
   return note;
 }
 
-/** @param {string} things @param {string} where @param {AbortSignal} signal */
-export async function nothing(things, where, signal) {
-  const never = await neverSent(things, where, signal);
+/** @param {string} things @param {string} within the search for all of them @param {AbortSignal} signal */
+export async function nothing(things, within, signal) {
+  const never = await neverSent(things, searchSql(within), signal);
   if (never) return never;
   if (param("environment") && !param("q")) return notInEnvironment(things);
-  return param("q")
-    ? empty(`No ${things} match`, "Remove a filter or choose a longer time range.")
-    : empty(`No ${things} in this time range`, "Choose a longer one.");
+  if (!param("q")) return empty(`No ${things} in this time range`, "Choose a longer one.");
+  const note = empty(`No ${things} match`, "Remove a filter or choose a longer time range.");
+  // The note is true without its reason, and does not wait for it.
+  reason(within, signal).then(
+    (text) => text && note.querySelector("h2")?.after(h("p", { class: "reason", role: "status" }, text)),
+    () => {},
+  );
+  return note;
+}
+
+/** The term of the search that matches nothing, and a link to one that does. @param {string} within @param {AbortSignal} signal */
+async function reason(within, signal) {
+  const query = new URLSearchParams({ q: param("q"), within: inEnvironment(within), ...bounds(currentRange()) });
+  /** @type {{ term: string | null, suggestion: string | null, search: string, is_combination: boolean }} */
+  const found = await json(`search/unmatched?${query}`, { signal, isPlain: true });
+  if (!found.term) return found.is_combination && ["Each term has matches, but not together."];
+  const other = found.suggestion && h("a", { href: linkWith({ q: found.search }) }, h("code", {}, found.suggestion));
+  return [
+    "Nothing matches ",
+    h("code", {}, found.term),
+    ".",
+    ...(other ? [" There are matches for ", other, "."] : []),
+  ];
 }
 
 /** @param {string} things */

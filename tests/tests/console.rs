@@ -87,6 +87,11 @@ fn sentry() {
 }
 
 #[test]
+fn shown() {
+    run("shown");
+}
+
+#[test]
 fn sign_in() {
     run("sign-in");
 }

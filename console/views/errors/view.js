@@ -87,7 +87,7 @@ async function groups(signal, show) {
   const first = render(found);
   const failed = !first && !param("status") && (await failedRequests(signal));
   if (failed) return failed;
-  if (!found.hasAny) return nothing("errors", "event_type IN ('trace', 'log', 'snippet')", signal);
+  if (!found.hasAny) return nothing("errors", "event_type:(trace OR log OR snippet)", signal);
   if (!first) return empty("No errors have this status", "The other tabs have some.");
   // Persons take longer, so they replace a first result without them.
   show(first);

@@ -53,7 +53,7 @@ export async function eventList(signal, show, onArrival) {
 
   await loadPage();
   if (found.lines.length === 0 && !tail) {
-    const note = await nothing(currentKind().where ? "such events" : "events", currentKind().where ?? "true", signal);
+    const note = await nothing(currentKind().where ? "such events" : "events", currentKind().search ?? "", signal);
     if (currentKind() !== KINDS[""])
       note.append(h("a", { href: linkWith({ show: "" }) }, "Search all kinds of events"));
     return note;

@@ -57,7 +57,7 @@ export async function newest(signal, show, onArrival) {
     list.show(lines);
     show(list);
   });
-  if (found.lines.length === 0 && !tail) return nothing("log lines", "is_log", signal);
+  if (found.lines.length === 0 && !tail) return nothing("log lines", "is_log:true", signal);
   fill(list, found.lines, signal);
   tail?.start();
   const older = button("Load older lines", () => loadOlder().catch((error) => older.replaceWith(errorBox(error))));

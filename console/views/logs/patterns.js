@@ -23,7 +23,7 @@ export async function patterns(signal) {
   });
   /** @type {{ patterns: Row[], is_truncated: boolean, share: number }} */
   const { patterns, is_truncated, share } = await json(`logs/patterns?${query}`, { signal });
-  if (patterns.length === 0) return nothing("log lines", "is_log", signal);
+  if (patterns.length === 0) return nothing("log lines", "is_log:true", signal);
   const fresh = patterns.filter(({ is_new }) => is_new);
   const lines = patterns.reduce((sum, pattern) => sum + pattern.count, 0);
   const isFailure = (/** @type {Row} */ { level }) => level === "error" || level === "fatal";

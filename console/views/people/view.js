@@ -49,7 +49,7 @@ export default function peopleView(page, signal) {
 async function recent(signal, show) {
   const range = currentRange(DEFAULT_RANGE);
   const { length, list } = await load({ ...bounds(range), total: "false" }, signal);
-  if (length === 0) return nothing("people", "actor_id IS NOT NULL OR anonymous_id IS NOT NULL", signal);
+  if (length === 0) return nothing("people", "actor_id:* OR anonymous_id:*", signal);
   if (length < PEOPLE_MAX) return [heading(people(length)), list];
   const cut = muted(`The most recent ${length}. Search for others.`);
   const first = [heading(`At least ${people(length)}`, cut), list];

@@ -50,7 +50,8 @@ export default function services(page, signal) {
       processes.load([], async (signal) => service && (await import("./runtime.js")).runtime(scope, signal));
       const places = region("hosts");
       places.load([], async (signal) => service && hosts(serviceSearch(service), range, signal));
-      if (now.groups.length === 0) return [card(await nothing("requests", "is_request", loading)), places, processes];
+      if (now.groups.length === 0)
+        return [card(await nothing("requests", "is_request:true", loading)), places, processes];
       const map = region("card");
       map.load([], async (mapping) => !service && serviceMap(now.groups, queryOf(range), mapping));
       const byStatus = region("card statuses");

@@ -34,7 +34,7 @@ export default function recentSessions(page, signal) {
         body: { q: inEnvironment(param("q")), ...bounds(currentRange()) },
         signal: loading,
       });
-      if (sessions.length === 0) return nothing("sessions", "session_id IS NOT NULL", loading);
+      if (sessions.length === 0) return nothing("sessions", "session_id:*", loading);
       const personOf = await namePersons(
         sessions.map((row) => row.person_id),
         loading,

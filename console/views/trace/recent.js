@@ -41,7 +41,7 @@ export default function recentTraces(page, signal) {
       });
       /** @type {Row[]} */
       const traces = await json(`search/traces?${query}`, { signal: loading });
-      if (traces.length === 0) return nothing("traces", "event_type = 'trace'", loading);
+      if (traces.length === 0) return nothing("traces", "event_type:trace", loading);
       if (param("first")) navigate(link("trace", { id: traces[0].trace_id, critical: 1 }), { replace: true });
       const byMatch = "match_ms" in traces[0];
       return [

@@ -38,7 +38,7 @@ async function render(signal) {
   /** @type {Record<string, string>[]} */
   const splits = [{}, { step_ms: `${step}` }, { by: "http_route" }, { by: "device_type" }];
   const [all, times, pages, devices] = await Promise.all(splits.map((split) => measure(split, range, signal)));
-  if (all.groups.length === 0) return card(await nothing("web vitals", "event_type = 'vital'", signal));
+  if (all.groups.length === 0) return card(await nothing("web vitals", "event_type:vital", signal));
   const trend = card();
   watch(["metric"], signal, () => trend.replaceChildren(...chart(times, range, step)));
   return [

@@ -1,7 +1,10 @@
 //! Suggestions: commands that can be pasted into a shell, and names similar to a mistyped one.
 
-use watershed_client::Client;
+use futures::FutureExt as _;
+use watershed_client::{Client, Search};
 use watershed_reports::Population;
+use watershed_reports::unmatched::Unmatched;
+use watershed_schema::sql::literal;
 
 use crate::{out, text};
 
@@ -87,6 +90,21 @@ pub(crate) async fn nothing(client: &Client, note: &str, population: Population)
     let newest = tokio::time::timeout(Population::DEADLINE, client.query_as::<(i64,)>(&sql, ()));
     if let Ok(Ok(rows)) = newest.await {
         out::print_note(&population.explain(rows.first().map(|row| row.0)));
+    }
+}
+
+/// Prints the term of a search that no event of its range matches, and a similar one that some do.
+pub(crate) async fn unmatched(client: &Client, search: &Search) {
+    let bounds = [(">=", &search.from), ("<=", &search.to)].map(|(side, time)| match time {
+        Some(time) => format!("timestamp {side} {}", literal(time)),
+        None => "true".to_owned(),
+    });
+    let run = |sql: String| async move { client.query(&sql).await.ok() }.boxed();
+    let (mut known, range) = (Unmatched::default(), bounds.join(" AND "));
+    let all = known.find(&search.text, &range, &run);
+    tokio::time::timeout(LOOKUP_TIMEOUT, all).await.ok();
+    if let Some(note) = known.note() {
+        out::print_note(&text::plain(&note));
     }
 }
 

@@ -26,6 +26,7 @@ mod reader;
 pub mod sample;
 mod selection;
 pub mod services;
+pub mod unmatched;
 pub mod vitals;
 pub mod whole;
 

@@ -19,7 +19,7 @@ const IGNORED: &str = "ns timestamp_ns replay_data hour day visibility ingested_
 const FIELDS_MAX: usize = 2_000;
 const VALUES_MAX: usize = 200_000;
 const NAME_BYTES_MAX: usize = 128;
-const VALUE_BYTES_MAX: usize = 80;
+pub(crate) const VALUE_BYTES_MAX: usize = 80;
 const PAYLOAD_BYTES_MAX: usize = 64 << 10;
 /// The memory of an entry of a map, without its text.
 const ENTRY_BYTES: usize = 64;
@@ -125,8 +125,7 @@ pub(crate) fn each_value(
             let text = texts.value(row).try_to_string()?;
             let is_json = matches!(column.kind(), Kind::Json | Kind::Payload);
             is_whole &= !is_json || text.len() <= PAYLOAD_BYTES_MAX;
-            let json = (is_json && text.len() <= PAYLOAD_BYTES_MAX)
-                .then(|| serde_json::from_str(&text).ok());
+            let json = is_json.then(|| parsed(&text));
             let value = json.flatten().unwrap_or(Value::String(text));
             is_whole &= leaves(column.name(), value, &mut |field, text| {
                 take(row, field, text);
@@ -136,7 +135,12 @@ pub(crate) fn each_value(
     Ok(is_whole)
 }
 
-fn leaves(field: &str, value: Value, take: &mut impl FnMut(&str, String)) -> bool {
+/// `None` for a text that is no JSON, or too large.
+pub(crate) fn parsed(text: &str) -> Option<Value> {
+    (text.len() <= PAYLOAD_BYTES_MAX).then(|| serde_json::from_str(text).ok())?
+}
+
+pub(crate) fn leaves(field: &str, value: Value, take: &mut impl FnMut(&str, String)) -> bool {
     let text = match value {
         _ if field.len() > NAME_BYTES_MAX => return false,
         Value::Null => return true,
@@ -163,7 +167,7 @@ pub(crate) fn names(columns: impl Iterator<Item = Column>) -> String {
     Vec::from_iter(columns.map(|column| format!("\"{}\"", column.name()))).join(", ")
 }
 
-fn columns() -> impl Iterator<Item = Column> {
+pub(crate) fn columns() -> impl Iterator<Item = Column> {
     let is_wanted = |column: &Column| !IGNORED.split(' ').any(|name| name == column.name());
     Column::ALL.iter().copied().filter(is_wanted)
 }

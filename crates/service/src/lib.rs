@@ -89,6 +89,7 @@ pub use watershed_reports::patterns::LogPatterns;
 pub use watershed_reports::people::{Persons, PersonsWanted, Session as SessionSummary};
 pub use watershed_reports::prepared::names_sql;
 pub use watershed_reports::services::Report as ServiceReport;
+pub use watershed_reports::unmatched::Unmatched;
 pub use watershed_reports::vitals::WebVitals;
 pub use watershed_reports::{FacetsRequest, FacetsResponse, Population, Selection, sample};
 pub use watershed_sourcemaps::MAPS_MAX as SOURCE_MAPS_MAX;

@@ -1,15 +1,15 @@
 //! Reports, for a caller. `watershed_reports` defines them.
 
 use watershed_access::{Caller, Refusal};
-use watershed_query::QueryError;
+use watershed_query::{QueryError, search_terms};
 use watershed_reports::Reader;
 use watershed_reports::sample::Sample;
 use watershed_supervision::boxed;
 
 use crate::failure::Failures;
 use crate::{
-    FacetsRequest, FacetsResponse, LogPatterns, Outliers, Persons, PersonsWanted, Selection,
-    Service, SessionSummary, WebVitals,
+    FacetsRequest, FacetsResponse, LogPatterns, Outliers, Persons, PersonsWanted, Population,
+    Selection, Service, SessionSummary, Unmatched, WebVitals,
 };
 
 impl Service {
@@ -36,6 +36,27 @@ impl Service {
     ) -> Result<FacetsResponse, Refusal> {
         self.report(caller, |reader| async move { reader.facets(request).await })
             .await
+    }
+
+    /// Why a search finds nothing among the events of a selection, as far as that is quick to tell.
+    #[boxed]
+    pub async fn unmatched(
+        &self,
+        caller: &Caller,
+        within: &Selection,
+        search: &str,
+    ) -> Result<Unmatched, Refusal> {
+        self.report(caller, |reader| async move {
+            for text in [search, &within.search] {
+                search_terms(text, &[].into())?;
+            }
+            let mut known = Unmatched::default();
+            let all = reader.unmatched(within, search, &mut known);
+            // What is known by then is the answer.
+            tokio::time::timeout(Population::DEADLINE, all).await.ok();
+            Ok(known)
+        })
+        .await
     }
 
     /// The patterns of log messages.

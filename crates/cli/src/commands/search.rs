@@ -75,7 +75,10 @@ pub(crate) async fn run(mut flags: Flags) -> Result<(), Failure> {
     }
     printer.end()?;
     match cursor {
-        None => hint::nothing(&client, "no events match", Population::EVENTS).await,
+        None => {
+            hint::nothing(&client, "no events match", Population::EVENTS).await;
+            hint::unmatched(&client, &search).await;
+        }
         Some(cursor) if printer.rows == flags.limit as usize => {
             out::print_note(&format!("for older events, add --after {cursor}"));
         }

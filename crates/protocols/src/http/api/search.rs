@@ -1,11 +1,12 @@
-//! `GET /v1/search`: a page of the events that match a search, newest first.
+//! `GET /v1/search`: a page of the events that match a search, newest first, and why there are none.
 
 use axum::extract::State;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use watershed_schema::Search;
-use watershed_service::{Refusal, Statement, TimeRange};
+use watershed_service::{Refusal, Statement, TimeRange, Unmatched};
 
+use crate::http::answer::Json;
 use crate::http::openapi::{Route, get, tagged};
 use crate::http::typed::{ApiError, InQuery};
 use crate::http::{Authenticated, Context, sql};
@@ -19,7 +20,34 @@ pub(super) fn routes() -> Vec<Route> {
         .example_query(
             "q=level:error&since=1h&columns=timestamp,service_name,log_message&limit=20",
         );
-    tagged("Query", [route])
+    let unmatched = get("/v1/search/unmatched", unmatched)
+        .named("explainEmptySearch", "Tell why a search finds nothing")
+        .about("The default range is the last hour. After three seconds, it returns what it knows.")
+        .example_query("q=service:chekout&within=is_log:true&since=1h");
+    tagged("Query", [route, unmatched])
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+struct Question {
+    /// The search that finds nothing.
+    q: String,
+    /// A search for the events that it was applied to; all by default.
+    within: String,
+    since: String,
+    from: String,
+    to: String,
+    timezone: String,
+}
+
+async fn unmatched(
+    State(Context { service, .. }): State<Context>,
+    InQuery(asked): InQuery<Question>,
+    caller: Authenticated,
+) -> Result<Json<Unmatched>, ApiError> {
+    let range = TimeRange::of(&asked.since, &asked.from, &asked.to, &asked.timezone)?;
+    let within = range.selection(asked.within)?;
+    Ok(Json(service.unmatched(&caller, &within, &asked.q).await?))
 }
 
 #[derive(Default, Deserialize, JsonSchema)]

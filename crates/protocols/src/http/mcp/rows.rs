@@ -110,6 +110,25 @@ pub(super) async fn explain_empty(report: &mut Report, call: &Call, population: 
     }
 }
 
+/// Adds the note that names the term which no event of the search `within` matches.
+pub(super) async fn explain_search(
+    report: &mut Report,
+    call: &Call,
+    times: &super::arguments::Times,
+    within: &str,
+    search: &str,
+) {
+    let within = watershed_service::Selection {
+        search: within.to_owned(),
+        from_us: times.from_ms * 1_000,
+        to_us: times.to_ms * 1_000 + 999,
+    };
+    let found = call.service.unmatched(&call.caller, &within, search).await;
+    if let Some(note) = found.ok().and_then(|found| found.note()) {
+        report.note(format!("Note: {note}"));
+    }
+}
+
 pub(super) fn internal(error: impl std::fmt::Display) -> Refusal {
     Refusal::Internal(format!("result: {error}"))
 }

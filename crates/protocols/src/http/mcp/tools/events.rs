@@ -12,7 +12,7 @@ use crate::http::mcp::arguments::{
 };
 use crate::http::mcp::call::Call;
 use crate::http::mcp::report::Report;
-use crate::http::mcp::rows::{Rows, explain_empty, select, statement};
+use crate::http::mcp::rows::{Rows, explain_empty, explain_search, select, statement};
 
 /// Runs one read-only SQL statement (Apache DataFusion, close to PostgreSQL) over the table `events`.
 /// Always bound `timestamp`, and prefer aggregates to many rows. NULL values are left out.
@@ -95,7 +95,7 @@ impl Tool for Search {
         let columns = arguments::columns(&self.columns, COLUMNS)?;
         let mut report = Report::new(call.link("explore", &times.and(&[("q", &self.query)])));
         let search = watershed_schema::Search {
-            text: self.query,
+            text: self.query.clone(),
             from: Some(times.from.clone()),
             to: Some(times.to.clone()),
             columns: Vec::from_iter(columns.iter().map(|column| column.name().to_owned())),
@@ -111,6 +111,7 @@ impl Tool for Search {
             )),
             None if report.rows() == 0 => {
                 report.note(times.nothing());
+                explain_search(&mut report, call, &times, "", &self.query).await;
                 explain_empty(&mut report, call, Population::EVENTS).await;
             }
             None => {}

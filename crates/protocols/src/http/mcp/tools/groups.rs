@@ -10,7 +10,7 @@ use crate::http::mcp::arguments::{Page, Range, Times};
 use crate::http::mcp::call::Call;
 use crate::http::mcp::line::Line;
 use crate::http::mcp::report::Report;
-use crate::http::mcp::rows::{explain_empty, internal};
+use crate::http::mcp::rows::{explain_empty, explain_search, internal};
 
 const OCCURRENCES: usize = 3;
 const STACK_BYTES: usize = 6_000;
@@ -132,6 +132,7 @@ impl Tool for Patterns {
             ));
         }
         if !list(&mut report, patterns, "patterns", page, &times) {
+            explain_search(&mut report, call, &times, "is_log:true", &self.query).await;
             explain_empty(&mut report, call, Population::LOG_LINES).await;
         }
         Ok(report)
