@@ -72,7 +72,7 @@ const SAMPLES: &[Case] = &[
 /// These need every event that they select, or run what the caller has written.
 const SCANS: &str = "/v1/analytics/track /v1/analytics/funnel /v1/analytics/cohort /v1/analytics/ratio
     /v1/analytics/sessions /v1/analytics/paths /v1/analytics/dropoff /v1/web-vitals /v1/stream /v1/panels
-    /v1/rules/test /v1/policy/preview /v1/usage /v1/tenants /v1/services/health /v1/joins /mcp";
+    /v1/rules/test /v1/policy/preview /v1/usage /v1/tenants /v1/services/health /v1/joins /v1/search/unmatched /mcp";
 
 /// `scans::series` of the query crate counts what these read.
 const OF_SERIES: &str =
