@@ -23,6 +23,17 @@ pub struct Search {
 impl Search {
     const LIMIT_MAX: u32 = 10_000;
 
+    /// SQL for a text that orders events with equal times as they were sent, across shards: the arrival
+    /// of the request, and the position in it that a [numbered](crate::GeneratedId::numbered) id ends with.
+    pub const SENT: &str = "concat(CAST(ingested_at AS BIGINT), CASE WHEN substr(id, 34, 1) = '.' THEN substr(id, 34, 7) END)";
+
+    /// The keys of `ORDER BY` for a list of events. The direction is `ASC` or `DESC`.
+    #[must_use]
+    pub fn order(direction: &str) -> String {
+        let keys = ["timestamp", Self::SENT, "_shard", "_seq"];
+        keys.map(|key| format!("{key} {direction}")).join(", ")
+    }
+
     /// The SQL condition for the text of a search. It also works as a filter of streams and analytics.
     #[must_use]
     pub fn condition(text: &str) -> String {
@@ -48,10 +59,19 @@ impl Search {
                     .map(|time| format!("timestamp {operator} {}", literal(time))),
             );
         }
-        conditions.extend(self.after.as_deref().map(after).transpose()?);
+        let after = self.after.as_deref().map(Cursor::read).transpose()?;
+        conditions.extend(after.as_ref().map(Cursor::condition));
+        // A list that began in the order of an earlier release ends in it, or rows would repeat.
+        let (sent, order) = match after {
+            Some(Cursor { sent: None, .. }) => (
+                String::new(),
+                "timestamp DESC, _shard DESC, _seq DESC".to_owned(),
+            ),
+            _ => (format!(", '_', {}", Self::SENT), Self::order("DESC")),
+        };
         Ok(format!(
-            "SELECT {}, concat(CAST(timestamp AS BIGINT), '_', _shard, '_', _seq) AS _cursor FROM events \
-             WHERE {} ORDER BY timestamp DESC, _shard DESC, _seq DESC LIMIT {limit}",
+            "SELECT {}, concat(CAST(timestamp AS BIGINT), '_', _shard, '_', _seq{sent}) AS _cursor FROM events \
+             WHERE {} ORDER BY {order} LIMIT {limit}",
             self.projection()?,
             conditions.join(" AND ")
         ))
@@ -79,14 +99,39 @@ impl Search {
     }
 }
 
-/// The separate bound on the time lets the search skip newer files.
-fn after(cursor: &str) -> Result<String, String> {
-    let numbers: Result<Vec<i64>, _> = cursor.splitn(3, '_').map(str::parse).collect();
-    let Ok([at_us, shard, seq]) = numbers.as_deref() else {
-        return Err(format!("after: {cursor:?} is not the _cursor of a row"));
-    };
-    let at = format!("arrow_cast({at_us}, 'Timestamp(Microsecond, Some(\"+00:00\"))')");
-    Ok(format!(
-        "timestamp <= {at} AND (timestamp < {at} OR _shard < {shard} OR _shard = {shard} AND _seq < {seq})"
-    ))
+/// The position of a row in a list.
+struct Cursor<'a> {
+    at_us: i64,
+    shard: i64,
+    seq: i64,
+    /// The value of [`Search::SENT`]. Releases up to 0.1.4 have none.
+    sent: Option<&'a str>,
+}
+
+impl<'a> Cursor<'a> {
+    fn read(text: &'a str) -> Result<Self, String> {
+        let mut parts = text.splitn(4, '_');
+        let [Some(at_us), Some(shard), Some(seq)] = [(); 3].map(|()| parts.next()?.parse().ok())
+        else {
+            return Err(format!("after: {text:?} is not the _cursor of a row"));
+        };
+        Ok(Self {
+            at_us,
+            shard,
+            seq,
+            sent: parts.next(),
+        })
+    }
+
+    /// The separate bound on the time lets the search skip newer files.
+    fn condition(&self) -> String {
+        let (at_us, shard, seq) = (self.at_us, self.shard, self.seq);
+        let at = format!("arrow_cast({at_us}, 'Timestamp(Microsecond, Some(\"+00:00\"))')");
+        let mut is_earlier = format!("_shard < {shard} OR _shard = {shard} AND _seq < {seq}");
+        if let Some(sent) = self.sent.map(literal) {
+            let key = Search::SENT;
+            is_earlier = format!("{key} < {sent} OR {key} = {sent} AND ({is_earlier})");
+        }
+        format!("timestamp <= {at} AND (timestamp < {at} OR {is_earlier})")
+    }
 }

@@ -20,6 +20,7 @@ use watershed_panels::{
 };
 use watershed_query::Frame;
 use watershed_reports::measures::{self, MARKS_MAX};
+use watershed_schema::Search;
 
 use crate::objects::mistake;
 use crate::{Selection, Service, TimeRange, to_json_within_limits};
@@ -223,7 +224,8 @@ impl Service {
                     condition
                 };
                 let sql = format!(
-                    "SELECT {EVENT_COLUMNS} FROM events WHERE {condition} ORDER BY timestamp DESC LIMIT {}",
+                    "SELECT {EVENT_COLUMNS} FROM events WHERE {condition} ORDER BY {} LIMIT {}",
+                    Search::order("DESC"),
                     EVENTS_MAX + 1
                 );
                 return self.listed(caller, &sql, frame, EVENTS_MAX, data).await;

@@ -40,6 +40,8 @@ pub struct Event<'a> {
     pub parent_id: Option<&'a str>,
     pub service: Option<&'a str>,
     pub start_us: i64,
+    /// Orders events with the same start.
+    pub sent: Option<&'a str>,
     pub duration_us: i64,
     pub is_failed: bool,
     /// A row of a Tail Worker without a message or an error. The span with its id has all of it.
@@ -105,6 +107,7 @@ impl<'a> Event<'a> {
             parent_id: row.text("_parent"),
             service: row.text("_service"),
             start_us: (row.int("_start").unwrap_or_default()).clamp(-TIME_US_MAX, TIME_US_MAX),
+            sent: row.text("_sent"),
             duration_us: duration_us.clamp(0, TIME_US_MAX),
             is_failed: row.is("_failed"),
             is_span_part: row.is("_part"),

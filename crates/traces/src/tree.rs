@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use watershed_schema::Search;
 use watershed_schema::sql::literal;
 
 pub use crate::event::Link;
@@ -32,9 +33,10 @@ pub fn sql(trace_id: &str, columns: &str) -> String {
         "SELECT {columns}, {}, \
          CASE WHEN event_type = 'trace' THEN json_get(data, 'events') END AS _events, \
          CASE WHEN event_type = 'trace' THEN json_get(data, 'links') END AS _links, \
-         (event_type = 'tail' AND log_message IS NULL AND error_message IS NULL) AS _part \
+         (event_type = 'tail' AND log_message IS NULL AND error_message IS NULL) AS _part, {} AS _sent \
          FROM events WHERE trace_id IN ({ids}) LIMIT {}",
         Event::COLUMNS,
+        Search::SENT,
         EVENTS_MAX + 1
     )
 }

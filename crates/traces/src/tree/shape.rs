@@ -34,7 +34,7 @@ pub(super) fn nodes<'a>(events: &'a [Event<'a>]) -> Vec<Node<'a>> {
     let spans = Spans::of(events);
     let mut parents: Vec<_> = events.iter().map(|event| spans.parent(event)).collect();
     let mut by_start: Vec<_> = (0..events.len()).collect();
-    by_start.sort_by_key(|at| (events[*at].start_us, events[*at].span_id));
+    by_start.sort_by_key(|at| (events[*at].start_us, events[*at].span_id, events[*at].sent));
     cut_cycles(&mut parents, &by_start);
 
     let (mut roots, mut children, mut replays) = (Vec::new(), vec![Vec::new(); events.len()], 0);

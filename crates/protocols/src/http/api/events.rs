@@ -3,8 +3,8 @@
 use axum::extract::State;
 use schemars::JsonSchema;
 use serde::Deserialize;
-use watershed_schema::Column;
 use watershed_schema::sql::literal;
+use watershed_schema::{Column, Search};
 use watershed_service::{Caller, Refusal, Statement};
 
 use crate::http::openapi::{Route, get, tagged};
@@ -100,8 +100,8 @@ async fn select(
         None => "*".to_owned(),
     };
     let order = match options.order {
-        Order::Time => " ORDER BY timestamp, _shard, _seq",
-        Order::None => "",
+        Order::Time => format!(" ORDER BY {}", Search::order("ASC")),
+        Order::None => String::new(),
     };
     let statement = Statement {
         sql: format!("SELECT {columns} FROM events WHERE {condition}{order}"),

@@ -148,9 +148,10 @@ impl Tool for Session {
         let mut report = Report::new(call.link("session", &[("id", &self.session_id)]));
         let mut statement = statement(format!(
             "SELECT {} FROM events WHERE session_id = $1 AND event_type <> 'replay' AND {} \
-             ORDER BY timestamp, _shard, _seq LIMIT {} OFFSET {offset}",
+             ORDER BY {} LIMIT {} OFFSET {offset}",
             columns.join(", "),
             condition(&self.query),
+            watershed_schema::Search::order("ASC"),
             limit + 1
         ));
         let span = format!(
