@@ -9,6 +9,11 @@ export const SUMMARY_COLUMNS = [
   "error_type,error_message,http_method,http_path,http_status,page_title,vital_value,metric_value,metric_unit",
   "db_system,db_statement,db_operation,db_row_id,db_before,db_after",
 ].join();
+/** SQL for a text that orders events with equal times as they were sent, across shards. `/v1/search` has the same. */
+export const SENT = "concat(CAST(ingested_at AS BIGINT), CASE WHEN substr(id, 34, 1) = '.' THEN substr(id, 34, 7) END)";
+/** The keys of `ORDER BY` for a list of events. @param {"ASC" | "DESC"} direction */
+export const orderSql = (direction) =>
+  ["timestamp", SENT, "_shard", "_seq"].map((key) => `${key} ${direction}`).join(", ");
 export const PAYLOADS = ["attributes", "properties", "labels", "context", "traits", "data"];
 
 /** Colours a row that has only stored columns. A test holds it equal to the column `is_error`. @param {Row} event */

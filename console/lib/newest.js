@@ -1,5 +1,6 @@
 /** @file The newest events of a search, page by page. It goes back in time in steps, and whole words come first. */
-import { json, sql } from "./api.js";
+import { json, quote, sql } from "./api.js";
+import { orderSql, SENT } from "./event.js";
 import { dateTime } from "./format.js";
 import { filters, quickSearches } from "./search.js";
 import { iso, parseTime, rangeSql } from "./time.js";
@@ -24,12 +25,17 @@ const GROWTH_MAX = 16;
 const KEYS = ["trace_id", "session_id", "actor_id", "person_id", "id"];
 
 /** SQL for the events before or after one. @param {Row} event @param {"<" | ">"} side */
-export const beyond = ({ timestamp, _shard, _seq }, side) =>
+export const beyond = ({ timestamp, _sent, _shard, _seq }, side) =>
   `timestamp ${side}= '${timestamp}' AND (timestamp ${side} '${timestamp}'
-    OR _shard ${side} ${_shard} OR _shard = ${_shard} AND _seq ${side} ${_seq})`;
+    OR ${SENT} ${side} ${quote(_sent)} OR ${SENT} = ${quote(_sent)}
+    AND (_shard ${side} ${_shard} OR _shard = ${_shard} AND _seq ${side} ${_seq}))`;
 
 /** @param {Row} a @param {Row} b */
-const newestFirst = (a, b) => parseTime(b.timestamp) - parseTime(a.timestamp) || b._shard - a._shard || b._seq - a._seq;
+const newestFirst = (a, b) =>
+  parseTime(b.timestamp) - parseTime(a.timestamp) ||
+  Number(b._sent > a._sent) - Number(b._sent < a._sent) ||
+  b._shard - a._shard ||
+  b._seq - a._seq;
 
 export class Newest {
   /** All matches from the end of the range back to the cursor. @type {Row[]} */
@@ -55,7 +61,7 @@ export class Newest {
   statement(more = [], limit = PAGE_ROWS, search = this.#source.search) {
     const { columns, range, condition } = this.#source;
     const where = [rangeSql(range), condition(search), ...more].join("\n  AND ");
-    return `SELECT ${columns}\nFROM events\nWHERE ${where}\nORDER BY timestamp DESC, _shard DESC, _seq DESC LIMIT ${limit}`;
+    return `SELECT ${columns}\nFROM events\nWHERE ${where}\nORDER BY ${orderSql("DESC")} LIMIT ${limit}`;
   }
 
   /** Adds a page to `lines`, and reports what it has until then. @param {AbortSignal} signal @param {(lines: Row[]) => void} onSome */

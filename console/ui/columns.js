@@ -2,7 +2,7 @@
 
 import { fields } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { asText, flatten, parsePayload, SUMMARY_COLUMNS } from "../lib/event.js";
+import { asText, flatten, parsePayload, SENT, SUMMARY_COLUMNS } from "../lib/event.js";
 import { param, setParams, watch } from "../lib/url.js";
 import { toggleButton } from "./controls.js";
 import { readable } from "./message.js";
@@ -36,27 +36,29 @@ export async function selectList() {
     if (type && (!key || name === "log_message" || type === "json")) return name;
     throw new Error(`"${field}" is neither a stored column nor a path such as attributes.http.route.`);
   });
-  return [...new Set([...SUMMARY_COLUMNS.split(","), ...KEPT, ...chosen])].join(", ");
+  return [...new Set([...SUMMARY_COLUMNS.split(","), ...KEPT, ...chosen]), `${SENT} AS _sent`].join(", ");
 }
 
 /** The clone frees a long text, which a slice would keep alive. @param {unknown} value */
 const shortened = (value) =>
   typeof value === "string" && value.length > TEXT_CHARS_MAX ? structuredClone(value.slice(0, TEXT_CHARS_MAX)) : value;
 
+/** The text of a column, or of a path in it. @param {Row} event @param {string} field */
+export function fieldText(event, field) {
+  const [name] = field.split(".");
+  if (name === field) return asText(event[name]);
+  return asText(flatten({ root: parsePayload(event[name] ?? "") }).get(`root${field.slice(name.length)}`));
+}
+
 /** Keeps only what a line shows. @param {Row} event @returns {Row} */
 export function lineOf(event) {
-  /** @param {string} field */
-  function value(field) {
-    const [name] = field.split(".");
-    if (name === field) return event[name];
-    return flatten({ root: parsePayload(event[name] ?? "") }).get(`root${field.slice(name.length)}`);
-  }
   const { text, members } = readable(event.log_message || titleOf(event));
   return {
     ...Object.fromEntries(KEPT.map((name) => [name, shortened(event[name])])),
+    _sent: event._sent,
     text: shortened(text),
     members: shortened(members),
-    chosen: new Map(chosenFields().map((field) => [field, shortened(asText(value(field)))])),
+    chosen: new Map(chosenFields().map((field) => [field, shortened(fieldText(event, field))])),
   };
 }
 

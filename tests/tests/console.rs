@@ -57,6 +57,11 @@ fn keys() {
 }
 
 #[test]
+fn lines() {
+    run("lines");
+}
+
+#[test]
 fn models() {
     run("models");
 }

@@ -1,7 +1,7 @@
 /** @file Where an error happened, and what happened before it. */
 import { quote, sql } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
-import { refOf } from "../../lib/event.js";
+import { orderSql, refOf } from "../../lib/event.js";
 import { dateTime, percent } from "../../lib/format.js";
 import { toggle } from "../../lib/search.js";
 import { parseTime, rangeParams, rangeSql } from "../../lib/time.js";
@@ -39,7 +39,7 @@ export async function precedingEvents({ id, timestamp, session_id: session, trac
   ];
   const events = await sql(
     `SELECT ${TIMELINE_COLUMNS} FROM events WHERE ${rangeSql(range)} AND timestamp <= ${quote(timestamp)}
-      AND id <> ${quote(id)} AND (${sources.filter(Boolean).join(" OR ")}) ORDER BY timestamp DESC LIMIT ${EVENTS_MAX}`,
+      AND id <> ${quote(id)} AND (${sources.filter(Boolean).join(" OR ")}) ORDER BY ${orderSql("DESC")} LIMIT ${EVENTS_MAX}`,
     signal,
   );
   const lines = events.reverse().map((event) => {

@@ -3,6 +3,7 @@
 import { quote, sql } from "../../lib/api.js";
 import { errorBox } from "../../lib/dom.js";
 import { inEnvironment } from "../../lib/environment.js";
+import { orderSql, SENT } from "../../lib/event.js";
 import { count } from "../../lib/format.js";
 import { beyond, Newest } from "../../lib/newest.js";
 import { allOf, searchSql } from "../../lib/search.js";
@@ -16,13 +17,22 @@ import { LINES_MAX, lineTable } from "./table.js";
 /** @import { Row } from "../../lib/api.js" */
 
 const AROUND_LINES = 100;
-/** The columns that identify the process that wrote a line. */
-const SOURCE = ["service_name", "service_instance", "host_name", "k8s_pod"];
+/** SQL for the values that identify the process, the container and the file of a line. A missing one counts too. */
+const SOURCE = [
+  ...["service_name", "service_instance", "host_name", "k8s_namespace", "k8s_pod", "container_id"],
+  ...["k8s.container.name", "container.name", "log.file.path", "log.file.name"].map(
+    (name) => `coalesce(json_get(attributes, '${name}'), json_get(context, 'resource.${name}'))`,
+  ),
+];
+/** The same in the JSON that Fluent Bit, Docker, the journal and Filebeat put around a line. */
+const WRAPPED_SOURCE = ["kubernetes.container_name", "container_id", "CONTAINER_ID", "log.file.path"].map(
+  (name) => `json_get(log_message, '${name}')`,
+);
 
 /** @param {string} where @param {"ASC" | "DESC"} order @param {number} limit @param {AbortSignal} signal */
 async function read(where, order, limit, signal) {
   const statement = `SELECT ${await selectList()} FROM events WHERE ${where}
-    ORDER BY timestamp ${order}, _shard ${order}, _seq ${order} LIMIT ${limit}`;
+    ORDER BY ${orderSql(order)} LIMIT ${limit}`;
   return (await sql(statement, signal)).map(lineOf);
 }
 
@@ -74,14 +84,20 @@ export async function newest(signal, show, onArrival) {
   return [tail && heading(`The newest ${count(LINES_MAX)} lines`, tail.status), list];
 }
 
-/** The lines of the same process, whatever the search. @param {AbortSignal} signal */
+/** The lines of the same source, whatever the search. @param {AbortSignal} signal */
 export async function around(signal) {
   const [, shard, seq, time] = (/^(\d+)\.(\d+)\.(\d{1,15})$/.exec(param("around")) ?? []).map(Number);
   const near = (/** @type {number} */ ms) => rangeSql({ from: time - ms, to: time + ms });
-  const columns = `SELECT * FROM events WHERE _shard = ${shard} AND _seq = ${seq}`;
+  const keys = [...SOURCE, ...WRAPPED_SOURCE];
+  const values = keys.map((key, at) => `${key} AS _source${at}`).join(", ");
+  const columns = `SELECT *, ${SENT} AS _sent, ${values} FROM events WHERE _shard = ${shard} AND _seq = ${seq}`;
   const [event] = time ? await sql(`${columns} AND ${near(1)}`, signal) : [];
   if (!event) return empty("Line not found", "It may have been deleted, or belong to another tenant.");
-  const source = SOURCE.filter((name) => event[name]).map((name) => `${name} = ${quote(event[name])}`);
+  const source = keys.flatMap((key, at) => {
+    const value = event[`_source${at}`];
+    if (value !== undefined) return `${key} = ${quote(value)}`;
+    return SOURCE.includes(key) ? `${key} IS NULL` : [];
+  });
   const where = ["is_log", near(DAY), ...source].join(" AND ");
   const [later, earlier] = await Promise.all([
     read(`${where} AND ${beyond(event, ">")}`, "ASC", AROUND_LINES, signal),

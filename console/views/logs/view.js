@@ -11,6 +11,7 @@ import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { counts } from "../explore/counts.js";
 import { savedSearches } from "../explore/saved.js";
+import { downloads } from "./download.js";
 import { around, linesPanel, linesSql, newest } from "./lines.js";
 import { patterns } from "./patterns.js";
 import { byLevel, volumePanel } from "./volume.js";
@@ -46,6 +47,7 @@ export default function logs(page, signal) {
       columnControls(content, signal),
       savedSearches("logs"),
       keepActions(linesPanel, { asIcons: true }),
+      downloads(signal),
     ),
     h("div", "split", aside, h("div", "stack grow", summary, content), detailsPanel(signal)),
   );
