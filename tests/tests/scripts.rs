@@ -62,6 +62,13 @@ fn drills_replay() {
 }
 
 #[test]
+fn lines_upgrade() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let released = watershed_tests::released::binary("0866123", dir.path().join("released"));
+    run_suite("lines-upgrade", false, &[("RELEASED_BINARY", &released)]);
+}
+
+#[test]
 fn logic() {
     run("logic");
 }

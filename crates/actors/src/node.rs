@@ -252,6 +252,12 @@ impl Node {
         self.all_have(watershed_cluster::TARGETS_REVISION)
     }
 
+    /// Whether every node, now and later, deletes no line of an access log by its HTTP columns.
+    #[must_use]
+    pub fn accepts_access_logs(&self) -> bool {
+        self.all_have(watershed_cluster::ACCESS_LOGS_REVISION)
+    }
+
     /// Whether every node can delete a person or an import.
     #[must_use]
     pub fn deletes_selections(&self) -> bool {

@@ -26,6 +26,6 @@ pub use revision::{
     TARGETS_REVISION, TEMPLATES_REVISION, TRACES_REVISION, check_minimum, minimum_for,
     release_name,
 };
-pub use revision::{SESSIONS_REVISION, WAITS_REVISION};
+pub use revision::{ACCESS_LOGS_REVISION, SESSIONS_REVISION, WAITS_REVISION};
 pub use state::{ControlView, Node};
 pub use text::group_name;

@@ -20,7 +20,7 @@ pub use control::{
     check_minimum, decode_outcome, due_groups, group_name, minimum_for, next_step, places_for,
     release_name,
 };
-pub use control::{SESSIONS_REVISION, WAITS_REVISION};
+pub use control::{ACCESS_LOGS_REVISION, SESSIONS_REVISION, WAITS_REVISION};
 pub use group::offline;
 pub use group::{
     Applied, Base, Done, Group, GroupError, LeaderWatch, Leadership, Pulse, Replica, ReplicaStore,

@@ -5,6 +5,7 @@
 //!
 //! **Invariant:** policies and deletions read a search as [`Reading::Stored`], which never gains rows.
 
+mod access_log;
 mod condition;
 mod field;
 mod parse;

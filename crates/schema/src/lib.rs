@@ -3,6 +3,7 @@
 //! This crate has no I/O, clock or async runtime. An event has the same values in all four forms
 //! (writer, projection, prost and Arrow), which `tests/forms.rs` checks for every column.
 
+pub mod access_log;
 pub mod arrow;
 pub mod batch;
 mod columns;

@@ -185,6 +185,7 @@ impl Service {
             numbers_ids: self.parts.node.accepts_numbered_ids(),
             has_series: self.parts.node.accepts_series(),
             has_targets: self.parts.node.accepts_targets(),
+            reads_access_logs: self.parts.node.accepts_access_logs(),
             keeps_variables: settings.keeps_variables,
             limits: settings.records,
             origin,

@@ -29,6 +29,8 @@ pub struct Context {
     pub has_series: bool,
     /// Whether actions get `resource_name`, which makes their target part of their identity.
     pub has_targets: bool,
+    /// Whether the lines of access logs fill the HTTP columns.
+    pub reads_access_logs: bool,
     /// Whether the local variables in Sentry's frames are stored.
     pub keeps_variables: bool,
     /// The batches before this one are left out, because an earlier call has returned them.
@@ -56,6 +58,7 @@ impl Context {
             numbers_ids: false,
             has_series: true,
             has_targets: true,
+            reads_access_logs: true,
             keeps_variables: false,
             first_batch: 0,
             limits: RecordLimits::default(),

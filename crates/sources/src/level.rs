@@ -58,7 +58,7 @@ pub(crate) fn of_line(line: &str) -> Option<&'static str> {
 }
 
 /// In the files of containerd and CRI-O, a line follows `TIME stderr F `.
-fn without_runtime_prefix(line: &str) -> Option<&str> {
+pub(crate) fn without_runtime_prefix(line: &str) -> Option<&str> {
     let fraction = line.get(19..).filter(|_| line.as_bytes()[10] == b'T')?;
     let rest = &fraction[fraction.bytes().take(17).position(|byte| byte == b' ')?..];
     (rest.strip_prefix(" stdout F ")).or_else(|| rest.strip_prefix(" stderr F "))

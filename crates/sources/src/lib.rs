@@ -7,6 +7,7 @@
 //! The JSON reader and the batches count work with `watershed_work::spend`, where the caller can interrupt a
 //! transformer. A loop that uses neither must call it too. The workspace's `tests/enlarged` checks that work stays linear.
 
+mod access_log;
 mod application;
 mod array;
 mod attributes;

@@ -13,7 +13,7 @@
 //! | 4 | 0.1.2 | the series and ids of metric points |
 //! | 5 | 0.1.3 | generations of the routing, more shards, balanced placement, sleeping groups, ids of actions within their target, deletion of traces, policies, usage, deletion by a search |
 //! | 6 | 0.1.4 | deletions as jobs, the operator's policy of a tenant, ids of meters, sampling by trace states, `template:` in rules, joined forwards, deferred heads |
-//! | 7 | 0.1.5 | deletion of whole sessions |
+//! | 7 | 0.1.5 | deletion of whole sessions, the columns of access logs |
 
 use std::io;
 
@@ -59,6 +59,8 @@ pub const FORWARDS_REVISION: u32 = 6;
 pub const HEADS_REVISION: u32 = 6;
 /// The minimum that deleting the sessions of a person needs: an older committer would take only their replays.
 pub const SESSIONS_REVISION: u32 = 7;
+/// The minimum that the columns of access logs need: an older node would delete their rows by them.
+pub const ACCESS_LOGS_REVISION: u32 = 7;
 
 /// The minimum of a cluster whose oldest node has this revision; `None` before release 0.1.2.
 #[must_use]

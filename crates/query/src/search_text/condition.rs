@@ -10,7 +10,7 @@ use watershed_schema::{Column, Kind};
 use super::field::{Field, TEMPLATE_FIELD, is_known, is_message, is_word};
 use super::parse::{Node, Term};
 use super::text::{self, pattern};
-use super::{Mistake, Reading};
+use super::{Mistake, Reading, access_log};
 use crate::fingerprint::joined_value_sql;
 use crate::functions::shown::SHOWN_PATH;
 
@@ -94,7 +94,11 @@ fn of_term(term: &Term<'_>, reading: Reading) -> Result<String, Mistake> {
     let path = shown::path(&value).into_owned();
     let is_plain = |one: char| one.is_ascii_alphanumeric() || "/*-_.:".contains(one);
     let decodes = reading == Reading::Shown && term.comparison.is_empty();
-    let (field, other) = match field.column {
+    let column = field.column;
+    let (field, other) = match column {
+        "is_crawler" if reading == Reading::Stored => {
+            (field.read_from(access_log::is_crawler()), None)
+        }
         TEMPLATE_FIELD | FINGERPRINT if reading == Reading::Stored => of_release(field, &value),
         "http_route" if reading == Reading::Stored => (field.read_from(STORED_ROUTE), None),
         "http_route" if decodes && path != value => (field.clone(), Some((field, path))),
@@ -107,7 +111,11 @@ fn of_term(term: &Term<'_>, reading: Reading) -> Result<String, Mistake> {
             (field, other)
         }
     };
-    any_of(other.into_iter().chain([(field, value)]), term, reading)
+    let sql = any_of(other.into_iter().chain([(field, value)]), term, reading)?;
+    Ok(match reading {
+        Reading::Stored => access_log::hidden(column, sql),
+        Reading::Shown => sql,
+    })
 }
 
 fn any_of(

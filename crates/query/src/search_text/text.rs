@@ -5,7 +5,7 @@ use watershed_schema::Column;
 use watershed_schema::sql::literal;
 
 use super::parse::{Term, Text};
-use super::{Mistake, Reading};
+use super::{Mistake, Reading, access_log};
 use crate::functions::shown::{SHOWS, outer_words};
 
 /// The columns that free text searches as [`Reading::Stored`].
@@ -37,7 +37,7 @@ fn in_column(column: Column, mode: &str, pattern: &str, reading: Reading) -> Str
     let (name, pattern) = (column.name(), literal(pattern));
     match (reading, column) {
         (Reading::Stored, _) if mode == "like" => format!("{name} LIKE {pattern}"),
-        (Reading::Stored, _) => format!("{name} ILIKE {pattern}"),
+        (Reading::Stored, _) => access_log::hidden(name, format!("{name} ILIKE {pattern}")),
         (_, Column::DbAfter) => {
             format!("{SHOWS}({name}, '{name}', '{mode}', {pattern}, db_before)")
         }
@@ -105,7 +105,8 @@ pub(super) fn whole_words(term: &Term<'_>, reading: Reading) -> Result<String, M
     }
     let mut all = vec![anywhere(term.value, reading)];
     for word in words.iter().map(|word| literal(word)) {
-        let any = STORED.map(|column| format!("has_word(lower({}), {word})", column.name()));
+        let any = (STORED.map(Column::name))
+            .map(|name| access_log::hidden(name, format!("has_word(lower({name}), {word})")));
         all.push(any.join(" OR "));
     }
     Ok(format!("({})", all.join(") AND (")))

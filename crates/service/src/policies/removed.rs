@@ -152,6 +152,8 @@ fn write(to: &mut EventWriter<'_>, source: &str, documents: &BTreeMap<Column, St
             (_, _, Some(json)) => to.str(column, json),
             (Column::Shard | Column::Sequence | Column::MetricSeries, ..)
             | (_, Kind::Json | Kind::Payload, _) => {}
+            // It would make the event a line of an access log.
+            (Column::StatusCode, ..) if source == "otel" => {}
             (Column::EventType, ..) => to.str(column, "log"),
             (Column::EventSource, ..) => to.str(column, source),
             (Column::HttpUrl, ..) => to.str(column, "https://1/1?1"),

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use watershed_schema::wire::{Fields, Raw};
-use watershed_schema::{Column, EventWriter, payload};
+use watershed_schema::{Column, EventWriter, access_log, payload};
 
 use super::attributes::{Attributes, count};
 use super::columns::{Columns, Owner};
@@ -13,6 +13,7 @@ use super::traces::{id_bytes, write_id};
 use super::walk::{self, AnyValue};
 use super::work::Work;
 use super::{descriptor, log_ids, truncate};
+use crate::access_log::Request;
 use crate::system::EventTime;
 use crate::{Fault, InvalidRequest, json, level, normalize, time_unit};
 
@@ -70,9 +71,13 @@ pub(super) fn record(
         work.time(index, record.moment_ns()),
         record.columns(scope, &known),
     );
+    let request = (work.context.reads_access_logs).then(|| record.request(scope, &columns));
     scope.row(work, |row| {
         row.str(Column::Id, id.as_str());
         columns.write(row);
+        if let Some(Some(request)) = &request {
+            request.write(row);
+        }
         record.write(time, known.message.or(text.as_deref()), known.level, row);
     })
 }
@@ -119,6 +124,15 @@ impl<'a> Record<'a> {
             columns.or(*column, (!scope.fills(*column)).then_some(&**text));
         }
         columns
+    }
+
+    /// The request in a line of an access log, unless the sender describes it in attributes.
+    fn request(&self, scope: &Scope<'_>, columns: &Columns<'_>) -> Option<Request<'a>> {
+        let request = Request::of(self.body?.1.text()?)?;
+        let mut own = access_log::COLUMNS.into_iter().chain([Column::HttpUrl]);
+        let is_described = own.any(|column| columns.has(column) || scope.fills(column))
+            || self.attributes.text("http.route").is_some();
+        (!is_described).then_some(request)
     }
 
     fn write(

@@ -1,8 +1,10 @@
 //! A batch under redaction, column by column, through the builder: header and filter fit what is left.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 
+use watershed_schema::access_log::COLUMNS;
 use watershed_schema::wire::{Fields, Malformed, Raw};
 use watershed_schema::{
     BatchBuilder, BatchError, Column, EventBatch, EventWriter, Kind, Origin, Projection, Row, Value,
@@ -10,6 +12,8 @@ use watershed_schema::{
 
 use super::otlp;
 use super::text::Pass;
+use crate::access_log::{self, Request};
+use crate::traceback;
 
 type Columns<'a> = Vec<(Column, Value<'a>)>;
 
@@ -78,9 +82,12 @@ pub(super) fn rebuilt(
         }
         let place = shared.map(|part| known[&part.as_ptr()]);
         let columns = columns(own, &all)?;
+        let is_access_log = *suspect && access_log::is_row(Row { shared, own })?;
         builder.row(place, |row| {
-            if *suspect {
-                redact(pass, &columns, row);
+            if is_access_log {
+                redact_access_log(pass, columns, row);
+            } else if *suspect {
+                redact_logged(pass, &columns, row);
             } else {
                 copy(&columns, row);
             }
@@ -118,6 +125,41 @@ fn redact(pass: &Pass<'_>, columns: &Columns<'_>, row: &mut EventWriter<'_>) {
             pass.change();
         }
     }
+}
+
+/// A rule can find a secret by the text around it, which a column lacks. So the texts that come from the
+/// line are read again from what is left of it.
+fn redact_access_log(pass: &Pass<'_>, columns: Columns<'_>, row: &mut EventWriter<'_>) {
+    let line = columns.iter().find(|(of, _)| *of == Column::LogMessage);
+    let line = line.and_then(|(_, line)| line.as_str());
+    let Some(Cow::Owned(left)) = line.map(|line| pass.text(line, 0)) else {
+        return redact(pass, &columns, row);
+    };
+    let request = Request::of(&left);
+    let renewed = columns
+        .into_iter()
+        .filter_map(|(column, value)| match value {
+            Value::Text(_) if COLUMNS.contains(&column) => {
+                Some((column, Value::Text(request.as_ref()?.get(column)?)))
+            }
+            _ => Some((column, value)),
+        });
+    redact(pass, &renewed.collect(), row);
+}
+
+/// The same for an exception that comes from the line.
+fn redact_logged(pass: &Pass<'_>, columns: &Columns<'_>, row: &mut EventWriter<'_>) {
+    let text = |wanted| columns.iter().find(|(of, _)| *of == wanted)?.1.as_str();
+    let line = text(Column::LogMessage).filter(|_| traceback::is_of_line(text));
+    let Some(Cow::Owned(left)) = line.map(|line| pass.text(line, 0)) else {
+        return redact(pass, columns, row);
+    };
+    let found = traceback::of(&left);
+    let others =
+        (columns.iter().copied()).filter(|(column, _)| !traceback::COLUMNS.contains(column));
+    let renewed =
+        traceback::columns(found.as_ref()).map(|(column, text)| (column, Value::Text(text)));
+    redact(pass, &others.chain(renewed).collect(), row);
 }
 
 /// `None`: the column disappears, because what it holds cannot be read and may be what must not stay.

@@ -6,13 +6,15 @@ mod bodies;
 
 use std::sync::LazyLock;
 
-use watershed_schema::{ACTION_SOURCE, Column, conventions};
+use watershed_schema::{ACTION_SOURCE, Column, access_log, conventions};
 use watershed_visitor::url;
 
 use super::cut::Cut;
 use super::path::Path;
 
 const TAIL: &[&str] = &["workers_tail"];
+/// Stands for the source of the rows of access logs.
+pub(super) const ACCESS_LOG: &str = "otel access log";
 
 pub(super) struct Place {
     pub(super) path: Path<'static>,
@@ -213,6 +215,16 @@ impl Table {
              data/body/reason event_name
              data/body/object/reason event_name",
         );
+    }
+
+    fn access_logs(&mut self) {
+        for column in access_log::COLUMNS {
+            let (own, line) = (place(column.name(), []), parsed("log_message"));
+            self.push(Link::Part(Cut::Logged(column)), own, vec![line]);
+        }
+        // Traefik repeats the line's fields as attributes.
+        self.add(Link::Part(Cut::Path), "http_path attributes/RequestPath");
+        self.add(Link::Part(Cut::Query), "http_query attributes/RequestPath");
     }
 
     fn sentry(&mut self) {
@@ -451,11 +463,12 @@ impl Table {
 
 pub(super) fn all() -> &'static [Copy] {
     type Part = (&'static [&'static str], fn(&mut Table));
-    const PARTS: [Part; 14] = [
+    const PARTS: [Part; 15] = [
         (&[], Table::urls),
-        (&["otel", "sentry"], Table::conventions),
+        (&["otel", ACCESS_LOG, "sentry"], Table::conventions),
         (TAIL, Table::conventions),
-        (&["otel"], Table::otlp),
+        (&["otel", ACCESS_LOG], Table::otlp),
+        (&[ACCESS_LOG], Table::access_logs),
         (&["sentry"], Table::sentry),
         (&["segment"], Table::segment),
         (

@@ -1,7 +1,9 @@
 //! Takes a field out of a longer text.
 
+use watershed_schema::Column;
 use watershed_work::spend;
 
+use crate::access_log;
 use crate::normalize::UrlParts;
 
 const REMOVED: &str = "[removed]";
@@ -17,6 +19,8 @@ pub(super) enum Cut {
     Route,
     /// Wherever its value is, other than inside a word.
     Words,
+    /// The field of this column in a line of an access log.
+    Logged(Column),
 }
 
 impl Cut {
@@ -36,6 +40,7 @@ impl Cut {
             Self::Parameter(name) => without_parameter(text, name),
             Self::Route => text.split_once(" /").map(|(method, _)| method.to_owned()),
             Self::Words => without_words(text, value),
+            Self::Logged(column) => access_log::without(text, column),
         };
         left.filter(|left| left != text)
     }

@@ -3,16 +3,18 @@
 use std::collections::HashMap;
 use std::rc::Rc;
 
+use watershed_schema::access_log::COLUMNS;
 use watershed_schema::wire::Malformed;
 use watershed_schema::{ACTION_SOURCE, Column, EventBatch, GeneratedId, Kind, Row, Value};
 use watershed_work::{ITEM_STEPS, spend};
 
 use super::Field;
-use super::copies::{self, Copy, Link, Place};
+use super::copies::{self, ACCESS_LOG, Copy, Link, Place};
 use super::cut::Cut;
 use super::json::{Fate, edit};
 use super::path::{Path, Position};
 use super::rewrite::{Change, Edits, may_have, text};
+use crate::{access_log, traceback};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Reason {
@@ -74,7 +76,10 @@ impl<'a> Removal<'a> {
     /// When the row is damaged.
     pub fn edits(&mut self, at: usize, fields: &[&'a Field]) -> Result<Edits<'a>, Malformed> {
         let row = self.batch.row(at);
-        let source = row.get(Column::EventSource)?.and_then(Value::as_str);
+        let source = match row.get(Column::EventSource)?.and_then(Value::as_str) {
+            Some("otel") if access_log::is_row(row)? => Some(ACCESS_LOG),
+            source => source,
+        };
         let copies = fields.iter().flat_map(|field| field.reach());
         let copies = Vec::from_iter(copies.copied().filter(|copy| copy.is_of(source)));
         let mut steps = Vec::from_iter(fields.iter().flat_map(|field| field.steps()));
@@ -93,6 +98,39 @@ impl<'a> Removal<'a> {
             keys.extend(event.key_steps(copy, &steps)?);
         }
         event.failure.map_or(Ok(()), Err)?;
+        let is_status =
+            |step: &Step<'_>| matches!(step.path.column, Column::StatusCode | Column::HttpStatus);
+        // Without its mark, a row's other columns would pass for those of the sender.
+        if source == Some(ACCESS_LOG) && steps.iter().any(is_status) {
+            steps.extend(COLUMNS.map(|column| Step {
+                path: Path::new(column, ""),
+                change: Change::Remove,
+                reason: Reason::Part,
+            }));
+        }
+        let text = |column| row.get(column).ok()??.as_str();
+        if steps
+            .iter()
+            .any(|step| step.path.column == Column::LogMessage)
+            && traceback::is_of_line(text)
+            && values_at(
+                row.get(Column::Attributes)?,
+                &Path::new(Column::Attributes, "exception.stacktrace"),
+            )?
+            .is_empty()
+        {
+            let paths = traceback::COLUMNS.map(|column| Path::new(column, ""));
+            steps.extend(
+                paths
+                    .into_iter()
+                    .chain([Path::new(Column::Data, "raw_stack")])
+                    .map(|path| Step {
+                        path,
+                        change: Change::Remove,
+                        reason: Reason::Part,
+                    }),
+            );
+        }
         let steps = steps.into_iter().skip(gone).chain(keys);
         let mut edits = Edits(Vec::from_iter(steps.map(|step| (step.path, step.change))));
         if row.get(Column::MetricSeries)?.is_some() {

@@ -1,5 +1,6 @@
 //! Every source, from requests to rows.
 
+mod access_logs;
 mod amplification;
 mod application;
 mod bad_records;

@@ -14,15 +14,19 @@ use crate::support::rows::{Texts, send, texts};
 
 fn removed(batch: &EventBatch, names: &[&str]) -> EventBatch {
     let fields = Vec::from_iter(names.iter().map(|name| Field::read(name).unwrap()));
+    without(batch, &Vec::from_iter(&fields))
+}
+
+pub(crate) fn without(batch: &EventBatch, fields: &[&Field]) -> EventBatch {
     let (mut removal, mut rewriter) = (Removal::new(batch), Rewriter::new(batch));
     for (at, row) in batch.rows().enumerate() {
-        let edits = removal.edits(at, &Vec::from_iter(&fields)).unwrap();
+        let edits = removal.edits(at, fields).unwrap();
         rewriter.add(row, &edits).unwrap();
     }
     rewriter.finish().unwrap()
 }
 
-fn by_key(key: &str) -> Option<Redaction> {
+pub(crate) fn by_key(key: &str) -> Option<Redaction> {
     let keys = vec![key.to_owned()];
     Redaction::new(&Rules {
         keys,
@@ -35,7 +39,7 @@ fn batch(path: &str, request: &Value) -> EventBatch {
     send(path, &request.to_string()).unwrap().batch.unwrap()
 }
 
-fn rows(batch: &EventBatch) -> Vec<Texts> {
+pub(crate) fn rows(batch: &EventBatch) -> Vec<Texts> {
     batch.rows().map(|row| texts(&row)).collect()
 }
 
