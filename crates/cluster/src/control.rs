@@ -19,6 +19,7 @@ pub use machine::Control;
 pub use objects::Objects;
 pub use outcome::{Accepted, Outcome, Refusal, decode_outcome};
 pub use plan::{Loads, Seen, Step, Threshold, due_groups, next_step, places_for};
+pub use revision::{ACCESS_LOGS_REVISION, SESSIONS_REVISION, WAITS_REVISION};
 pub use revision::{
     CONTROL_REVISION, DELETION_JOBS_REVISION, EXPIRY_REVISION, FORWARDS_REVISION, HEADS_REVISION,
     METERS_REVISION, NUMBERED_IDS_REVISION, OBJECTS_REVISION, POLICIES_REVISION, RELEASE,
@@ -26,6 +27,5 @@ pub use revision::{
     TARGETS_REVISION, TEMPLATES_REVISION, TRACES_REVISION, check_minimum, minimum_for,
     release_name,
 };
-pub use revision::{ACCESS_LOGS_REVISION, SESSIONS_REVISION, WAITS_REVISION};
 pub use state::{ControlView, Node};
 pub use text::group_name;

@@ -11,6 +11,7 @@ mod routing;
 mod state_machine;
 mod transport;
 
+pub use control::{ACCESS_LOGS_REVISION, SESSIONS_REVISION, WAITS_REVISION};
 pub use control::{
     Accepted, CONTROL_REVISION, Control, ControlView, DELETION_JOBS_REVISION, EXPIRY_REVISION,
     FORWARDS_REVISION, HEADS_REVISION, KEYS_MAX, Key, Keys, Loads, METERS_REVISION,
@@ -20,7 +21,6 @@ pub use control::{
     check_minimum, decode_outcome, due_groups, group_name, minimum_for, next_step, places_for,
     release_name,
 };
-pub use control::{ACCESS_LOGS_REVISION, SESSIONS_REVISION, WAITS_REVISION};
 pub use group::offline;
 pub use group::{
     Applied, Base, Done, Group, GroupError, LeaderWatch, Leadership, Pulse, Replica, ReplicaStore,

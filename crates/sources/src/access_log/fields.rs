@@ -7,11 +7,11 @@ use watershed_schema::Column;
 use crate::json;
 use crate::normalize::UrlParts;
 
-/// What servers write for a field without a value.
+/// The text of a field without a value.
 pub(super) const ABSENT: &str = "-";
 
 pub(super) struct Fields<'a> {
-    /// Slices of the line. `http_path` stands for the path with its query.
+    /// Slices of the line. That of `http_path` has the query too.
     pub(super) raw: Vec<(Column, &'a str)>,
     /// Whether the slices are values of JSON.
     pub(super) is_json: bool,
@@ -25,7 +25,7 @@ impl<'a> Fields<'a> {
         string.unwrap_or(raw.into())
     }
 
-    /// The slice that has a column's value, and what takes its place without that value.
+    /// The slice that has a column's value, and its replacement without that value.
     pub(super) fn blanked(&self, column: Column) -> Option<(&'a str, String)> {
         let field = match column {
             Column::HttpQuery => Column::HttpPath,

@@ -10,7 +10,7 @@ use super::fields::{ABSENT, Fields};
 const HEADER_BYTES_MAX: usize = 512;
 /// More than any format has from its request on.
 const WORDS_MAX: usize = 14;
-/// `0` stands for a digit, and `?` for any character.
+/// `0` is any digit, and `?` any character.
 const COMMON_TIME: &str = "00/???/0000:00:00:00 ?0000";
 const ENVOY_TIME: &str = "0000-00-00T00:00:00.000Z";
 

@@ -13,7 +13,7 @@ use super::cut::Cut;
 use super::path::Path;
 
 const TAIL: &[&str] = &["workers_tail"];
-/// Stands for the source of the rows of access logs.
+/// Takes the place of the source for the rows of access logs.
 pub(super) const ACCESS_LOG: &str = "otel access log";
 
 pub(super) struct Place {
