@@ -112,7 +112,7 @@ test("stored rules and scripts that delete take no more rows than they did", asy
     assert.deepEqual(after[search], before[search], search);
     assert(before[search].deleted > 0 && before[search].deleted === before[search].dropped.length, search);
   }
-  // What a list excludes is spared.
+  // Rows that a list excludes are spared.
   for (const search of excluding) {
     const { dropped, deleted } = after[search];
     assert.deepEqual(

@@ -28,7 +28,7 @@ pub use purpose::{SearchPurpose, search_purpose};
 /// The name of the SQL function.
 pub(crate) const FUNCTION: &str = "search";
 
-/// What the terms of a search are compared with.
+/// The form of the values that the terms of a search are compared with.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Reading {
     /// The values as they are stored, and as lists show them.

@@ -38,7 +38,7 @@ impl Service {
             .await
     }
 
-    /// Why a search finds nothing among the events of a selection, as far as that is quick to tell.
+    /// Tells why a search finds nothing among the events of a selection, as far as that is quick.
     #[boxed]
     pub async fn unmatched(
         &self,
@@ -52,7 +52,7 @@ impl Service {
             }
             let mut known = Unmatched::default();
             let all = reader.unmatched(within, search, &mut known);
-            // What is known by then is the answer.
+            // The answer is all that is known by then.
             tokio::time::timeout(Population::DEADLINE, all).await.ok();
             Ok(known)
         })
