@@ -110,6 +110,13 @@ impl Silences {
         self.selectors.bytes() + texts.sum::<usize>()
     }
 
+    /// The selector of each.
+    pub fn matchers(&self) -> impl Iterator<Item = &str> {
+        self.compiled
+            .iter()
+            .map(|(silence, _)| silence.matchers.as_str())
+    }
+
     /// Whether an alert with these labels is silenced.
     #[must_use]
     pub fn cover(&self, labels: &Labels, now_ms: i64) -> bool {

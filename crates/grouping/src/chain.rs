@@ -4,43 +4,17 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 
 use crate::frames::{is_in_browser, is_located};
-use crate::stack::{CODE_PREFIX, Frame, Stack, before, calls, is_status, kind, python, short_type};
-
-/// The languages that have rules of their own.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Language {
-    Python,
-    Script,
-    /// JavaScript after a source map.
-    Mapped,
-    Go,
-    #[default]
-    Other,
-}
-
-/// A reported exception, its cause, or a member of a group.
-#[derive(Debug, Default)]
-pub(crate) struct Raised<'a> {
-    pub(crate) stack: Stack<'a>,
-    pub(crate) language: Language,
-    pub(crate) kind: &'a str,
-    pub(crate) message: &'a str,
-}
-
-impl<'a> Raised<'a> {
-    pub(crate) fn is_group(&self) -> bool {
-        self.kind.ends_with("ExceptionGroup") || self.kind == "AggregateError"
-    }
-
-    /// Reads `Type: message`, and `TypeError [CODE]: message` of Node.js.
-    fn set_title(&mut self, line: &'a str) {
-        self.kind = kind(before(line, " [")).unwrap_or("");
-        self.message = line.split_once(": ").map_or("", |(_, message)| message);
-    }
-}
+use crate::raised::{Language, Raised};
+use crate::stack::{CODE_PREFIX, Frame, Stack, before, calls, is_status, python, short_type};
+use crate::{Rules, engines, installed};
 
 /// At least one exception. `kind` and `message` are those of the reported one.
-pub(crate) fn read<'a>(kind: &'a str, message: &'a str, text: &'a str) -> Vec<Raised<'a>> {
+pub(crate) fn read<'a>(
+    rules: Rules,
+    kind: &'a str,
+    message: &'a str,
+    text: &'a str,
+) -> Vec<Raised<'a>> {
     let mut all = split(text);
     // The order in Python's groups does not show which was reported.
     let has_titles = all[0].language == Language::Python && all.iter().any(Raised::is_group);
@@ -52,11 +26,17 @@ pub(crate) fn read<'a>(kind: &'a str, message: &'a str, text: &'a str) -> Vec<Ra
         first.kind = kind;
     }
     if !has_titles && (!first.stack.is_cause || first.message.is_empty()) {
-        first.message = message;
+        first.message = message.into();
+    }
+    if rules == Rules::Current {
+        installed::adopt(&mut all);
     }
     let mut has_code = false;
     for one in &mut all {
         one.kind = short_type(one.kind).unwrap_or("");
+        if rules == Rules::Current {
+            engines::unify(one, !has_code);
+        }
         match one.language {
             Language::Python => {}
             Language::Script | Language::Mapped => unify_script(one, &mut has_code),
@@ -95,7 +75,7 @@ pub(crate) fn split(text: &str) -> Vec<Raised<'_>> {
         language: if is_go { Language::Go } else { Language::Other },
         kind: whole.kind.unwrap_or(""),
         stack: whole,
-        message: "",
+        ..Raised::default()
     };
     if let Some((wrappers, cause)) = text
         .rsplit_once("\nCaused by: ")

@@ -4,13 +4,13 @@ use std::collections::{BTreeSet, HashSet};
 
 use serde_json::Value;
 
-use crate::chain::{self, Language, Raised};
 use crate::frames::{
     file, hash, is_located, is_minified, of_each_owner, write_frame, write_minified,
 };
-use crate::message;
+use crate::raised::{Change, Language, Raised};
 use crate::stack::{Frame, is_exception, sentry};
 use crate::template::write_masked;
+use crate::{Rules, chain, engines, installed, message};
 
 /// The attribute with which a sender chooses the group.
 pub const FINGERPRINT_ATTRIBUTE: &str = "error.fingerprint";
@@ -18,27 +18,43 @@ pub const FINGERPRINT_ATTRIBUTE: &str = "error.fingerprint";
 pub const MESSAGE_TYPE: &str = "message";
 /// The frames of one publisher that count, from the raising end.
 const FRAMES_MAX: usize = 6;
-/// The last bits of a fingerprint follow from the others and from [`RULES`].
+/// The last bits of a fingerprint follow from the others and from [`CHECKED_SINCE`].
 const CHECK_BITS: u32 = 20;
-/// The first release with these rules.
-const RULES: &str = "0.1.4";
+const CHECKED_SINCE: &str = "0.1.4";
 
 /// Returns 16 hexadecimal digits, or `None` if the fields describe no exception. An absent field is empty.
 #[must_use]
 pub fn fingerprint(kind: &str, message: &str, stack: &str) -> Option<String> {
+    by_rules(Rules::Current, kind, message, stack).map(|(name, _)| name)
+}
+
+/// Whether an exception has the fingerprint that release 0.1.4 gave it only in another browser.
+#[must_use]
+pub fn has_joined(kind: &str, message: &str, stack: &str) -> bool {
+    by_rules(Rules::Current, kind, message, stack)
+        .is_some_and(|(_, change)| change == Change::Joined)
+}
+
+pub(crate) fn by_rules(
+    rules: Rules,
+    kind: &str,
+    message: &str,
+    stack: &str,
+) -> Option<(String, Change)> {
     if !is_exception(kind, message, stack) {
         return None;
     }
     let stack = sentry::in_own_format(stack);
-    let all = chain::read(kind, message, &stack);
+    let all = chain::read(rules, kind, message, &stack);
     // SDKs list causes and the members of a group in different orders, and libraries add wrappers.
-    let mut keys = BTreeSet::from_iter(all.iter().filter_map(key));
+    let mut keys = BTreeSet::from_iter(all.iter().filter_map(|one| key(one, rules)));
     if keys.is_empty() {
         let mut key = format!("{}\n", all[0].kind);
-        write_masked(message, &mut key);
+        write_masked(message, rules, &mut key);
         keys.insert(key);
     }
-    Some(named(&Vec::from_iter(keys).join("\n\n")))
+    let change = all.iter().map(|one| one.change).max()?;
+    Some((named(&Vec::from_iter(keys).join("\n\n")), change))
 }
 
 /// The group that a sender has chosen with a text, or with a list of texts in JSON. Each variable,
@@ -74,14 +90,8 @@ pub fn chosen_fingerprint(own: String, sent: &str) -> String {
     ))
 }
 
-/// Whether a text has the form of a fingerprint, but is none of the current rules. One in a million
-/// earlier fingerprints is taken for a current one.
-#[must_use]
-pub fn is_earlier(text: &str) -> bool {
-    let value = u64::from_str_radix(text, 16)
-        .ok()
-        .filter(|_| text.len() == 16);
-    value.is_some_and(|value| value != checked(value >> CHECK_BITS))
+pub(crate) fn is_checked(value: u64) -> bool {
+    value == checked(value >> CHECK_BITS)
 }
 
 fn named(key: &str) -> String {
@@ -90,22 +100,23 @@ fn named(key: &str) -> String {
 }
 
 fn checked(start: u64) -> u64 {
-    start << CHECK_BITS | hash(&format!("{start} {RULES}")) >> (64 - CHECK_BITS)
+    start << CHECK_BITS | hash(&format!("{start} {CHECKED_SINCE}")) >> (64 - CHECK_BITS)
 }
 
 /// `None` without a frame of the application.
-fn key(raised: &Raised<'_>) -> Option<String> {
+fn key(raised: &Raised<'_>, rules: Rules) -> Option<String> {
     let Raised {
         stack,
         language,
         kind,
         message,
+        ..
     } = raised;
     let (first, mut key) = (stack.own().next()?, (*kind).to_owned());
     if *language == Language::Script && is_minified(stack) {
         write_minified(first, &mut key);
         key.push('\n');
-        message::write(message, true, &mut key);
+        message::write(message, true, rules, &mut key);
         return Some(key);
     }
     // The depth of a recursion does not count.
@@ -124,8 +135,10 @@ fn key(raised: &Raised<'_>) -> Option<String> {
     let is_of_engine = matches!(*kind, "TypeError" | "ReferenceError") && first.is_script;
     match language {
         _ if matches!(*kind, MESSAGE_TYPE | "NullPointerException") => {
-            write_masked(message, &mut key);
+            write_masked(message, rules, &mut key);
         }
+        // The package may be a library, which raises many errors in one place.
+        _ if raised.is_installed => message::write_subject(message, rules, &mut key),
         Language::Python if frames.iter().all(is_whole) => {}
         _ if is_of_engine && !first.code.is_empty() && !first.code.contains("throw") => {}
         _ if is_of_engine && message::quotes_code(message)
@@ -133,9 +146,9 @@ fn key(raised: &Raised<'_>) -> Option<String> {
             || !is_located(first)
             || first.is_ambiguous =>
         {
-            message::write(message, first.is_script, &mut key);
+            message::write(message, first.is_script, rules, &mut key);
         }
-        _ => message::write_subject(message, &mut key),
+        _ => message::write_subject(message, rules, &mut key),
     }
     Some(key)
 }
@@ -144,7 +157,9 @@ fn key(raised: &Raised<'_>) -> Option<String> {
 #[must_use]
 pub fn culprit(stack: &str) -> Option<String> {
     let stack = sentry::in_own_format(stack);
-    let all = chain::split(&stack);
+    let mut all = chain::split(&stack);
+    installed::adopt(&mut all);
+    all.iter_mut().for_each(engines::remove_frames);
     let is_raiser = |one: &&Raised<'_>| !one.is_group() && one.stack.own().next().is_some();
     let frame = all
         .iter()

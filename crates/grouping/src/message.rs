@@ -1,7 +1,9 @@
 //! The part of a message that tells apart the errors of one place in the code.
 
+use crate::Rules;
 use crate::stack::before;
 use crate::template::{MASK, MESSAGE_BYTES_MAX, write_masked};
+use crate::unspaced::has_unspaced;
 
 /// Minifiers assign names up to this length, differently in each build.
 pub(crate) const MINIFIED_BYTES_MAX: usize = 3;
@@ -16,32 +18,51 @@ const SUBJECT_WORDS: usize = 2;
 
 /// Appends the first words of a message that are neither values nor [`FILLERS`]. Later ones are too
 /// often names, each of which would get a group.
-pub(crate) fn write_subject(message: &str, out: &mut String) {
+pub(crate) fn write_subject(message: &str, rules: Rules, out: &mut String) {
     let mut template = String::new();
-    write_masked(message, &mut template);
+    write_masked(message, rules, &mut template);
     if template.starts_with('{') {
         return out.push_str(&template);
+    }
+    let is_unspaced = rules == Rules::Current && has_unspaced(&template);
+    if is_unspaced {
+        template = without_quoted(&template);
     }
     let unquoted = template.replace("n't", "");
     let words = unquoted
         .split(['"', '\'', '`'])
         .step_by(2)
         .flat_map(|part| part.split(' '));
-    let words = words.map(|word| word.trim_matches(|character: char| !character.is_alphabetic()));
-    let says_much = |word: &&str| {
-        !word.is_empty() && !FILLERS.split(' ').any(|one| one.eq_ignore_ascii_case(word))
-    };
-    out.extend(
-        words
-            .filter(says_much)
-            .take(SUBJECT_WORDS)
-            .flat_map(|word| [word, " "]),
-    );
+    let mut left = SUBJECT_WORDS;
+    for whole in words {
+        let word = whole.trim_matches(|character: char| !character.is_alphabetic());
+        if word.is_empty() || FILLERS.split(' ').any(|one| one.eq_ignore_ascii_case(word)) {
+            continue;
+        }
+        out.extend([word, " "]);
+        // The rest of a word with a value may be no more than its unit.
+        left -= usize::from(!(is_unspaced && whole.contains(MASK) && has_unspaced(word)));
+        if left == 0 {
+            break;
+        }
+    }
+}
+
+/// Masks the text between the quotation marks of Chinese and Japanese.
+fn without_quoted(mut rest: &str) -> String {
+    let mut plain = String::new();
+    while let Some((start, quoted)) = rest.split_once(['“', '‘', '「', '『', '《'])
+        && let Some((_, end)) = quoted.split_once(['”', '’', '」', '』', '》'])
+    {
+        plain.extend([start, MASK]);
+        rest = end;
+    }
+    plain + rest
 }
 
 /// Appends the template of a message without its values in double quotes. That of a script is the
 /// same in all builds, and for common errors in all browsers.
-pub(crate) fn write(message: &str, is_script: bool, out: &mut String) {
+pub(crate) fn write(message: &str, is_script: bool, rules: Rules, out: &mut String) {
     let message = message.trim_start();
     let message = &message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)];
     let plain = if !is_script {
@@ -59,7 +80,10 @@ pub(crate) fn write(message: &str, is_script: bool, out: &mut String) {
     } else {
         without_values(message)
     };
-    write_masked(&plain, out);
+    if rules == Rules::Current && has_unspaced(&plain) && !plain.starts_with('{') {
+        return write_masked(&without_quoted(&plain), rules, out);
+    }
+    write_masked(&plain, rules, out);
 }
 
 pub(crate) fn quotes_code(message: &str) -> bool {

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use crate::template::MASK;
+use crate::unspaced::{has_unspaced, runs};
 
 /// The number of different words that make a position a value.
 const ALTERNATIVES_MIN: usize = 4;
@@ -27,9 +28,34 @@ pub struct Pattern {
     pub members: Vec<usize>,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Word<'a> {
+    text: &'a str,
+    /// Whether it follows the one before it without a space.
+    is_attached: bool,
+    /// Whether it is the part of a word that is in a script without spaces. It is never a value,
+    /// because it can be a whole sentence.
+    is_phrase: bool,
+}
+
 struct Cluster<'a> {
-    words: Vec<&'a str>,
+    words: Vec<Word<'a>>,
     members: Vec<usize>,
+}
+
+fn words(template: &str) -> Vec<Word<'_>> {
+    let mut words = Vec::new();
+    for text in template.split(' ') {
+        let is_mixed = has_unspaced(text) && runs(text).nth(1).is_some();
+        let parts = runs(text).take_while(|_| is_mixed);
+        let parts = parts.chain((!is_mixed).then_some((text, false)));
+        words.extend(parts.enumerate().map(|(at, (text, is_phrase))| Word {
+            text,
+            is_attached: at > 0,
+            is_phrase,
+        }));
+    }
+    words
 }
 
 /// Groups distinct templates. The result does not depend on their order.
@@ -37,7 +63,7 @@ struct Cluster<'a> {
 pub fn patterns(templates: &[&str]) -> Vec<Pattern> {
     let mut by_length = BTreeMap::<_, Vec<_>>::new();
     for (at, template) in templates.iter().enumerate() {
-        let (words, members) = (Vec::from_iter(template.split(' ')), vec![at]);
+        let (words, members) = (words(template), vec![at]);
         by_length
             .entry(words.len())
             .or_default()
@@ -50,8 +76,10 @@ pub fn patterns(templates: &[&str]) -> Vec<Pattern> {
         }
         for mut cluster in merge_similar(clusters) {
             cluster.members.sort_unstable();
+            let texts = (cluster.words.iter())
+                .flat_map(|word| [if word.is_attached { "" } else { " " }, word.text]);
             patterns.push(Pattern {
-                template: cluster.words.join(" "),
+                template: texts.skip(1).collect(),
                 members: cluster.members,
             });
         }
@@ -64,15 +92,17 @@ fn merge_alternatives(clusters: Vec<Cluster<'_>>, position: usize) -> Vec<Cluste
     let mut by_context = BTreeMap::<_, Vec<_>>::new();
     for cluster in clusters {
         let mut context = cluster.words.clone();
-        context.remove(position);
+        if !context[position].is_phrase {
+            context[position].text = "";
+        }
         by_context.entry(context).or_default().push(cluster);
     }
     let mut merged = Vec::new();
     for (context, group) in by_context {
-        let constants = context.iter().filter(|word| is_constant(word)).count();
+        let constants = context.iter().filter(|word| is_constant(word.text)).count();
         let has_value = group
             .iter()
-            .any(|cluster| looks_like_value(cluster.words[position]));
+            .any(|cluster| looks_like_value(cluster.words[position].text));
         let is_value = constants >= CONSTANTS_MIN && (has_value || group.len() >= ALTERNATIVES_MIN);
         if is_value {
             merged.extend(group.into_iter().reduce(|mut all, next| {
@@ -114,7 +144,7 @@ impl Cluster<'_> {
     fn absorb(&mut self, other: Self) {
         for (word, other) in self.words.iter_mut().zip(other.words) {
             if *word != other {
-                *word = MASK;
+                word.text = MASK;
             }
         }
         self.members.extend(other.members);
@@ -124,13 +154,15 @@ impl Cluster<'_> {
     fn similarity(&self, other: &Self) -> usize {
         let (mut equal, mut all) = (0, 0);
         for (a, b) in self.words.iter().zip(&other.words) {
-            if a != b {
-                all += if looks_like_value(a) || looks_like_value(b) {
+            if a != b && (a.is_phrase || b.is_phrase || a.is_attached != b.is_attached) {
+                return 0;
+            } else if a != b {
+                all += if looks_like_value(a.text) || looks_like_value(b.text) {
                     1
                 } else {
                     2
                 };
-            } else if is_constant(a) {
+            } else if is_constant(a.text) {
                 (equal, all) = (equal + 2, all + 2);
             }
         }

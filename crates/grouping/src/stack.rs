@@ -127,7 +127,12 @@ impl<'a> Stack<'a> {
 
     /// The reading of release 0.1.2.
     pub(crate) fn former(text: &'a str) -> Self {
-        Self::common(text, calls::plain_frame)
+        let mut stack = Self::common(text, calls::plain_frame);
+        // It knew no source maps, and skipped their lines of code.
+        for frame in stack.frames.iter_mut().filter(|frame| frame.is_script) {
+            (frame.code, stack.ends_at_handler) = ("", false);
+        }
+        stack
     }
 
     /// Python, Rust, JavaScript or Java.

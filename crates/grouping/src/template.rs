@@ -1,6 +1,8 @@
 //! Masks the parts of a message that look like values.
 
+use crate::Rules;
 use crate::json_line::message_in;
+use crate::unspaced::{has_unspaced, is_particle, runs};
 
 /// Replaces a value.
 pub(crate) const MASK: &str = "<*>";
@@ -32,12 +34,22 @@ const CLASSES: [u8; 256] = {
 ///
 /// Files store the results, and rules name them. A change needs a new version of the derived column.
 pub fn write_template(line: &str, out: &mut String) {
+    write_line(line, Rules::Current, out);
+}
+
+/// The same in release 0.1.4, where a digit masked all up to the next space. No line has changed to a
+/// template that another had then, unless a bracket or a colour code ended its value.
+pub fn write_earlier_template(line: &str, out: &mut String) {
+    write_line(line, Rules::Of014, out);
+}
+
+fn write_line(line: &str, rules: Rules, out: &mut String) {
     let line = line.trim_start();
-    write_masked(message_in(line).as_deref().unwrap_or(line), out);
+    write_masked(message_in(line).as_deref().unwrap_or(line), rules, out);
 }
 
 /// The same with all members of a line in JSON.
-pub(crate) fn write_masked(message: &str, out: &mut String) {
+pub(crate) fn write_masked(message: &str, rules: Rules, out: &mut String) {
     let message = message.trim_start();
     let message = &message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)];
     let (bytes, start) = (message.as_bytes(), out.len());
@@ -65,16 +77,39 @@ pub(crate) fn write_masked(message: &str, out: &mut String) {
                 end += 1;
             }
             let has_space = std::mem::take(&mut has_space);
-            push_word(
-                &message[at..end],
-                seen & IN_VALUE != 0,
-                has_space,
-                start,
-                out,
-            );
+            let (word, is_value) = (&message[at..end], seen & IN_VALUE != 0);
+            if is_value && rules == Rules::Current && has_unspaced(word) {
+                push_phrases(word, has_space, start, out);
+            } else {
+                push_word(word, is_value, has_space, start, out);
+            }
         }
         at = end;
     }
+}
+
+/// Appends a word in which a value ends where the script changes.
+fn push_phrases(word: &str, has_space: bool, start: usize, out: &mut String) {
+    let (kept, mut masked) = (label(word), String::new());
+    for (run, is_phrase) in runs(&word[kept.len()..]) {
+        let follows_value = masked.ends_with(MASK);
+        if !is_phrase && run.contains(|one: char| one.is_ascii_digit() || one == '@') {
+            masked.extend([label(run), MASK].into_iter().filter(|_| !follows_value));
+        } else if !(follows_value && (!is_phrase || is_particle(run))) {
+            masked.push_str(run);
+        }
+    }
+    if masked == MASK {
+        return push_word(word, true, has_space, start, out);
+    }
+    // In a list of values, only the last has the rest of the sentence.
+    let rest = masked.strip_prefix(MASK).filter(|_| kept.is_empty());
+    if rest.is_some() {
+        push_word("", true, has_space, start, out);
+    } else if has_space {
+        out.push(' ');
+    }
+    out.extend([kept, rest.unwrap_or(&masked)]);
 }
 
 /// Appends a word or a punctuation mark to the template that begins at `start`. A value absorbs its

@@ -15,8 +15,12 @@
 //! `php-opentelemetry` is written in the format of that SDK's `StackTraceFormatter`. The stack
 //! traces within this file are written too.
 
+#[path = "fingerprints/origins.rs"]
+mod origins;
+
 use watershed_grouping::{
-    EARLIER_RELEASES, chosen_fingerprint, culprit, earlier_fingerprint, fingerprint, is_earlier,
+    EARLIER_RELEASES, chosen_fingerprint, culprit, earlier_fingerprint, fingerprint, has_joined,
+    is_earlier, traceback,
 };
 
 /// Each file has the output of a small program: an exception in `price`, the same in a later
@@ -161,9 +165,9 @@ fn earlier_fingerprints_are_those_of_the_releases() {
         include_str!("stacks/0.1.3.txt"),
         include_str!("stacks/0.1.2.txt"),
     ];
-    for (release, file) in EARLIER_RELEASES.into_iter().zip(files) {
+    for (release, file) in EARLIER_RELEASES[1..].iter().zip(files) {
         let values = samples().into_iter().map(|[kind, message, stack]| {
-            let of = |kind| earlier_fingerprint(release, kind, message, stack).unwrap();
+            let of = |kind| earlier_fingerprint(release, [kind, message, stack], "").unwrap();
             assert!(
                 is_earlier(&of(kind)) && !is_earlier(&fingerprint(kind, message, stack).unwrap())
             );
@@ -186,8 +190,8 @@ fn earlier_fingerprints_are_equal_for_ordinary_stacks() {
         ["Error", "", &python],
     ];
     for [kind, message, stack] in samples().into_iter().take(15).chain(others) {
-        let [newer, older] =
-            EARLIER_RELEASES.map(|release| earlier_fingerprint(release, kind, message, stack));
+        let [_, newer, older] = EARLIER_RELEASES
+            .map(|release| earlier_fingerprint(release, [kind, message, stack], ""));
         assert_eq!(newer, older, "{stack}");
     }
 }
@@ -306,8 +310,9 @@ fn damaged_stacks_have_fingerprints() {
         });
         assert_eq!(fingerprint(kind, &message, &stack).unwrap().len(), 16);
         for release in EARLIER_RELEASES {
-            assert!(earlier_fingerprint(release, kind, &message, &stack).is_some());
+            assert!(earlier_fingerprint(release, [kind, &message, &stack], "").is_some());
         }
+        assert!(traceback(&stack).is_none_or(|found| stack.contains(&found.stack)));
         assert!(culprit(&stack).is_none_or(|culprit| !culprit.contains('\n')));
     }
 }
@@ -400,4 +405,14 @@ fn sender_splits_and_joins_groups() {
     assert!(
         of("one", a) != of("two", a) && of("one", a) != of("one", b) && !is_earlier(&of("one", a))
     );
+}
+
+#[test]
+fn samples_keep_their_values_of_the_last_release() {
+    for error in samples() {
+        let [kind, message, stack] = error;
+        let earlier = earlier_fingerprint(EARLIER_RELEASES[0], error, "");
+        assert_eq!(fingerprint(kind, message, stack), earlier, "{stack}");
+        assert!(!has_joined(kind, message, stack));
+    }
 }

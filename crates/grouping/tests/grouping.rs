@@ -1,6 +1,6 @@
 //! Templates and patterns of log messages.
 
-use watershed_grouping::{patterns, write_template};
+use watershed_grouping::{patterns, write_earlier_template, write_template};
 
 fn template(message: &str) -> String {
     let mut template = String::new();
@@ -82,4 +82,60 @@ fn damaged_texts_are_grouped_in_any_order() {
         Vec::from_iter(found.into_iter().map(|found| found.template))
     };
     assert_eq!(group(), group());
+}
+
+#[test]
+fn mask_ends_where_the_script_changes() {
+    for (message, expected) in [
+        ("用户7登录成功", "用户<*>登录成功"),
+        ("订单A-1001支付失败，余额不足", "订单<*>支付失败，余额不足"),
+        (
+            "ユーザー：ann@a.example、3.5秒後に再試行",
+            "ユーザー：<*>、<*>秒後に再試行",
+        ),
+        ("端口:80已打开，id:7", "端口:<*>已打开，id:<*>"),
+        ("删除 1,2,3号文件“a7”", "删除 <*>号文件“<*>”"),
+        ("ผู้ใช้7เข้าสู่ระบบ", "ผู้ใช้<*>เข้าสู่ระบบ"),
+        ("사용자7이 주문 1002를 3개 취소", "사용자<*> 주문 <*> 취소"),
+        ("7번째주문실패", "<*>번째주문실패"),
+        ("заказ7 für“7”", "<*>"),
+    ] {
+        assert_eq!(template(message), expected);
+    }
+}
+
+/// So a stored rule that names a template gains no line.
+#[test]
+fn no_line_changes_to_a_template_of_the_last_release() {
+    let mut random = fastrand::Rng::with_seed(1);
+    let parts = [
+        "7", "a", " ", ":", "/", ".", ",", "(", "ms", "用", "，", "을", "“", "é",
+    ];
+    let (mut before, mut changed) = (std::collections::BTreeSet::new(), Vec::new());
+    for _ in 0..100_000 {
+        let line = String::from_iter((0..random.usize(..7)).filter_map(|_| random.choice(parts)));
+        let (mut earlier, current) = (String::new(), template(&line));
+        write_earlier_template(&line, &mut earlier);
+        if current != earlier {
+            assert!(line.contains(['用', '，', '을']), "{line}");
+            changed.push((current, line));
+        }
+        before.insert(earlier);
+    }
+    assert!(changed.len() > 1000);
+    assert_eq!(
+        changed.iter().find(|(current, _)| before.contains(current)),
+        None
+    );
+}
+
+#[test]
+fn patterns_merge_names_between_phrases_but_no_phrases() {
+    let names = ["ann", "bob", "cy", "di"].map(|name| format!("用户{name}登录成功"));
+    let ends =
+        ["已发货", "已取消", "支付失败", "支付成功"].map(|end| format!("用户<*>的订单<*>{end}"));
+    let templates = Vec::from_iter(names.iter().chain(&ends).map(String::as_str));
+    let found = Vec::from_iter(patterns(&templates).into_iter().map(|found| found.template));
+    assert_eq!(found[0], "用户<*>登录成功");
+    assert_eq!(found[1..], ends);
 }

@@ -70,10 +70,13 @@ impl Engine {
                 events = events.drop_columns(&Vec::from_iter(taken)).map_err(of)?;
             }
         }
-        let mut added = Vec::new();
+        let (mut added, mut needs) = (Vec::new(), needs.clone());
+        needs
+            .fingerprints
+            .retain(|_| self.reads_earlier_fingerprints);
         for name in NAMES.iter().filter(|name| needs.has(name)) {
             added.extend(
-                row::value(name, needs)
+                row::value(name, &needs)
                     .map_err(of)?
                     .map(|value| value.alias(*name)),
             );

@@ -193,7 +193,7 @@ fn of_one_event(text: &str, session: &SessionContext) -> Result<Expr, QueryError
     let substituted = planned(text, session, &schema)?.transform_up(|part| {
         let name = part.try_as_col().map(|column| column.name());
         let Some(name) = name.filter(|name| computed::NAMES.contains(name)) else {
-            return Ok(Transformed::no(part));
+            return Ok(crate::fingerprint::in_call(part, &needs.fingerprints));
         };
         match computed::row::value(name, &needs)? {
             Some(value) => Ok(Transformed::yes(value)),

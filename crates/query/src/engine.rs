@@ -65,6 +65,7 @@ pub struct Engine {
     pub(crate) shutdown: CancellationToken,
     /// Whether `EXPLAIN` may show files and metrics, which describe the rows of all tenants.
     pub(crate) shows_storage: bool,
+    pub(crate) reads_earlier_fingerprints: bool,
     pub(crate) usage: Option<Arc<dyn crate::UsageSource>>,
     pub(crate) frame: Option<Arc<Frame>>,
     pub(crate) subset: Option<Arc<Subset>>,
@@ -96,6 +97,7 @@ impl Engine {
             eviction: Arc::default(),
             shutdown: CancellationToken::new(),
             shows_storage: false,
+            reads_earlier_fingerprints: true,
             usage: None,
             frame: None,
             subset: None,
@@ -104,6 +106,13 @@ impl Engine {
             overflow: Overflow::default(),
             switches: Switches::default(),
         }
+    }
+
+    /// The same engine, in which no constant changes `error_fingerprint`.
+    #[must_use]
+    pub fn with_current_fingerprints(mut self) -> Self {
+        self.reads_earlier_fingerprints = false;
+        self
     }
 
     /// The same engine, with the table function `usage`.

@@ -3,7 +3,7 @@
 //! This crate works once for each statement or batch, so it is compiled for size. The work on rows is
 //! in `watershed-execution`. Each module uses only those that are listed after it:
 //!
-//! * requests: `analysis`, `live`, `condition`, `history`, `lookup`, `sql`, `metrics`, `computed`,
+//! * requests: `analysis`, `live`, `condition`, `history`, `lookup`, `sql`, `metrics`, `computed`, `fingerprint`,
 //!   `search`, `distributed`, `engine`
 //! * planning: `postgres`, `session`
 //! * changes to DataFusion: `upstream` (its defects), `semantics` (our rules), `search_text`
@@ -21,6 +21,7 @@ mod computed;
 mod condition;
 mod distributed;
 mod engine;
+pub mod fingerprint;
 mod history;
 mod keys_first;
 mod live;
@@ -46,7 +47,6 @@ use watershed_execution::{
 pub use ahead::{Settled, WorkAhead};
 pub use analysis::json_paths::JsonPathsRequest;
 pub use analysis::range::time_bounds;
-pub use computed::fingerprint;
 pub use condition::{Condition, Conditions};
 pub use engine::{Engine, Limits, Watch};
 pub use error::{ErrorKind, QueryError, SearchIncomplete};

@@ -1,6 +1,7 @@
 //! Exceptions, grouped by their fingerprints (`docs/reference/errors.md`).
 
 mod changes;
+mod earlier;
 mod marks;
 pub(crate) mod sql;
 mod status;
@@ -11,13 +12,14 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use watershed_grouping::{is_earlier, short_type};
+use watershed_grouping::short_type;
 use watershed_query::QueryError;
 use watershed_schema::{DAY_US, Placeholders};
 use watershed_supervision::boxed;
 
 pub use changes::KnownErrors;
 pub use marks::{Change, ErrorStatus, Marks};
+pub use watershed_grouping::{fingerprints_in, is_earlier};
 
 use crate::Reader;
 use crate::selection::{Axis, Selection, list, time};
@@ -101,13 +103,13 @@ pub struct ErrorDetails {
     pub occurrences: Vec<Value>,
 }
 
-/// A frequent value among the events of a group.
+/// A frequent value among the failures of a group.
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ErrorPlace")]
 struct Place {
     field: String,
     value: String,
-    /// Of the group's events in the range, from 0 to 1.
+    /// Of the group's failures in the range, from 0 to 1.
     share: f64,
 }
 
@@ -162,8 +164,8 @@ impl Marks {
         merged.map(|(name, _)| name.to_owned()).collect()
     }
 
-    fn search(&self, group: &str) -> String {
-        match self.merged_into(group).join(" OR ") {
+    fn search(&self, group: &str, others: Vec<String>) -> String {
+        match [self.merged_into(group), others].concat().join(" OR ") {
             merged if merged.is_empty() => format!("error_fingerprint:{group}"),
             merged => format!("error_fingerprint:({group} OR {merged})"),
         }
@@ -188,11 +190,18 @@ pub(crate) fn prepared(
         times,
         sql.users(&[""]),
         sql.unnamed(&[""]),
-        sql.places(""),
+        sql.places("", Packing::All),
     ])
 }
 
 impl Reader {
+    /// The reader for statements that name groups by their current fingerprints.
+    fn of_groups(&self) -> Self {
+        let mut reader = self.clone();
+        reader.engine = reader.engine.with_current_fingerprints();
+        reader
+    }
+
     /// Lists the groups. Counting their persons reads the whole range if many exceptions name no user.
     #[boxed]
     pub async fn errors(
@@ -202,24 +211,25 @@ impl Reader {
         status: Option<ErrorStatus>,
         counts_persons: bool,
     ) -> Result<ErrorGroups, QueryError> {
+        let reader = self.of_groups();
         let mut sql = Statements::new(selection, marks, self.engine.placeholders())?;
         if let Some(status) = status {
-            sql.listed = Box::pin(self.has_status(&sql, status)).await?;
+            sql.listed = Box::pin(reader.has_status(&sql, status)).await?;
         }
-        let mut rows = self.error_rows(&sql, None, GROUPS_MAX + 1).await?;
+        let mut rows = reader.error_rows(&sql, None, GROUPS_MAX + 1).await?;
         let is_truncated = rows.len() > GROUPS_MAX;
         rows.truncate(GROUPS_MAX);
-        let mut groups = self.groups(&sql, rows).await?;
+        let mut groups = reader.groups(&sql, rows).await?;
         // A group may have returned meanwhile.
         groups.retain(|group| status.is_none_or(|status| status == group.status));
         if counts_persons && !groups.is_empty() {
             let all = Vec::from_iter(groups.iter().map(|group| group.fingerprint.as_str()));
-            let affected = self.affected(&mut sql, &all).await?;
+            let affected = reader.affected(&mut sql, &all).await?;
             let statement = format!(
                 "SELECT fingerprint AS name, count(who) AS persons, count(*) > count(who) AS has_unknown
                  FROM (SELECT DISTINCT fingerprint, who FROM ({affected})) GROUP BY 1"
             );
-            let rows: Vec<Affected> = self.select(statement).await?;
+            let rows: Vec<Affected> = reader.select(statement).await?;
             for group in &mut groups {
                 let name = Some(&group.fingerprint);
                 let own = rows.iter().find(|row| row.name.as_ref() == name);
@@ -241,33 +251,47 @@ impl Reader {
         marks: &Marks,
         fingerprint: &str,
     ) -> Result<Option<ErrorDetails>, QueryError> {
+        let reader = self.of_groups();
         check_fingerprint("fingerprint", fingerprint)?;
         let mut sql = Statements::new(selection, marks, self.engine.placeholders())?;
-        let newest: Vec<Figure> = match is_earlier(fingerprint) {
-            true => self.select(sql.newest(fingerprint, true)).await?,
-            false => Vec::new(),
-        };
-        let wanted = marks.group(newest.first().map_or(fingerprint, |one| &one.fingerprint));
-        let mut rows = self.error_rows(&sql, Some(wanted), 1).await?;
-        if let Some(joined) = rows.first().filter(|row| row.fingerprint != wanted) {
-            rows = self.error_rows(&sql, Some(&joined.fingerprint), 1).await?;
+        let mut wanted = marks.group(fingerprint).to_owned();
+        let mut rows = reader.error_rows(&sql, Some(&wanted), 1).await?;
+        if rows.is_empty()
+            && let newest = sql.newest(&earlier::having_had(fingerprint), true)
+            && let Some(newest) = reader.select::<Figure>(newest).await?.pop()
+        {
+            marks.group(&newest.fingerprint).clone_into(&mut wanted);
+            rows = reader.error_rows(&sql, Some(&wanted), 1).await?;
         }
-        let Some(mut group) = self.groups(&sql, rows).await?.pop() else {
+        if let Some(joined) = rows.first().filter(|row| row.fingerprint != wanted) {
+            rows = reader
+                .error_rows(&sql, Some(&joined.fingerprint), 1)
+                .await?;
+        }
+        let Some(mut group) = reader.groups(&sql, rows).await?.pop() else {
             return Ok(None);
         };
-        let affected = self.affected(&mut sql, &[&group.fingerprint]).await?;
+        let affected = reader.affected(&mut sql, &[&group.fingerprint]).await?;
         // A condition on `who` would reach the scan, and miss its states.
         let statement = format!(
             "SELECT who AS name, count(who) OVER () AS persons, bool_or(who IS NULL) OVER () AS has_unknown
              FROM (SELECT DISTINCT who FROM ({affected})) ORDER BY 1 NULLS LAST LIMIT 20"
         );
-        let persons: Vec<Affected> = self.select(statement).await?;
+        let persons: Vec<Affected> = reader.select(statement).await?;
         group.set_persons(persons.first());
+        let [all, by_trace] =
+            [Packing::All, Packing::ByTrace].map(|packing| sql.places(&group.fingerprint, packing));
+        let mut places: Vec<Place> = reader.select_packed(all, by_trace).await?;
+        let joined = places.extract_if(.., |place| place.field == sql::JOINED);
+        let joined = joined
+            .map(|place| place.value)
+            .filter(|name| *name != group.fingerprint);
+        group.search = marks.search(&group.fingerprint, joined.collect());
         Ok(Some(ErrorDetails {
             axis: selection.axis(),
             person_ids: persons.into_iter().filter_map(|row| row.name).collect(),
-            places: self.select(sql.places(&group.fingerprint)).await?,
-            occurrences: self.occurrences(&sql, &group.fingerprint).await?,
+            places,
+            occurrences: reader.occurrences(&sql, &group.fingerprint).await?,
             group,
         }))
     }
@@ -280,10 +304,18 @@ impl Reader {
         marks: &Marks,
         fingerprint: &str,
     ) -> Result<Option<ErrorDetails>, QueryError> {
+        let reader = self.of_groups();
         check_fingerprint("fingerprint", fingerprint)?;
-        let sql = Statements::new(selection, marks, self.engine.placeholders())?
-            .newest(marks.group(fingerprint), false);
-        let Some(last) = self.select::<Figure>(sql).await?.pop() else {
+        let sql = Statements::new(selection, marks, self.engine.placeholders())?;
+        let own = sql.newest(&sql.of_groups(&[marks.group(fingerprint)]), false);
+        let mut last = reader.select::<Figure>(own).await?.pop();
+        if last.is_none() {
+            last = reader
+                .select(sql.newest(&earlier::having_had(fingerprint), false))
+                .await?
+                .pop();
+        }
+        let Some(last) = last else {
             return Ok(None);
         };
         let (from_us, to_us) = (selection.from_us, selection.to_us);
@@ -296,7 +328,7 @@ impl Reader {
             from_us: from_us + shift_us,
             to_us: to_us + shift_us,
         };
-        Box::pin(self.error(&moved, marks, &last.fingerprint)).await
+        Box::pin(reader.error(&moved, marks, &last.fingerprint)).await
     }
 
     /// SQL for the persons `who` of some groups, with null for an unknown one. Narrows the statements to
@@ -368,20 +400,29 @@ impl Reader {
                 true
             }
         });
-        if traces.is_empty() {
-            return Ok(events);
+        let mut contexts = Vec::<Value>::new();
+        if !traces.is_empty() {
+            contexts = self
+                .select(sql.contexts(&Vec::from_iter(traces.iter().map(String::as_str))))
+                .await?;
         }
-        let statement = sql.contexts(&Vec::from_iter(traces.iter().map(String::as_str)));
-        for found in self.select::<Value>(statement).await? {
+        for found in contexts {
             for event in events
                 .iter_mut()
                 .filter(|event| event["trace_id"] == found["trace_id"])
             {
-                for column in sql::CONTEXT {
+                for column in sql::CONTEXT.into_iter().chain(["visitor_system"]) {
                     if event[column].is_null() && !found[column].is_null() {
                         event[column] = found[column].clone();
                     }
                 }
+            }
+        }
+        for event in events.iter_mut().filter_map(Value::as_object_mut) {
+            match event.remove("visitor_system") {
+                Some(system) => drop(event.insert("os_name".to_owned(), system)),
+                None if event.contains_key("browser_name") => drop(event.remove("os_name")),
+                None => {}
             }
         }
         Ok(events)
@@ -411,7 +452,7 @@ impl Reader {
             let mark = marks.of(name);
             Group {
                 merged: marks.merged_into(name),
-                search: marks.search(name),
+                search: marks.search(name, Vec::new()),
                 kind: row.kind.as_deref().and_then(short_type).map(str::to_owned),
                 message: row.message,
                 culprit: row.culprit,

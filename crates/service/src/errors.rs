@@ -1,13 +1,13 @@
 //! Error groups for a caller, and the objects that hold their statuses and merges.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use watershed_access::{Access, Caller, Refusal};
 use watershed_actors::{ObjectError, ObjectKey};
 use watershed_alerts::{ErrorChange, Sample};
 use watershed_query::{Frame, QueryError};
 use watershed_reports::Reader;
-use watershed_reports::errors::{Change, KnownErrors, Marks};
+use watershed_reports::errors::{Change, KnownErrors, Marks, fingerprints_in, is_earlier};
 use watershed_schema::TenantId;
 use watershed_supervision::boxed;
 
@@ -88,6 +88,47 @@ impl Service {
         self.report(caller, run).await
     }
 
+    /// Gives a sample the fingerprints of an earlier release that `texts` name, in place of its current
+    /// one. So an alert goes on over an upgrade, and a silence keeps covering it.
+    pub(crate) async fn with_named_fingerprints(
+        &self,
+        caller: &Caller,
+        samples: Vec<Sample>,
+        texts: &[&str],
+        frame: &Frame,
+    ) -> Result<Vec<Sample>, Refusal> {
+        let is_current = |value: &str| fingerprints_in(value).eq([value]) && !is_earlier(value);
+        if !(samples.iter()).any(|sample| sample.labels.values().any(|value| is_current(value))) {
+            return Ok(samples);
+        }
+        let names = &BTreeSet::from_iter(
+            texts
+                .iter()
+                .flat_map(|text| fingerprints_in(text))
+                .map(str::to_owned),
+        );
+        if names.is_empty() {
+            return Ok(samples);
+        }
+        let run = |reader: Reader| async move { reader.earlier_names(names, frame).await };
+        let (pairs, mut all) = (self.report(caller, run).await?, Vec::new());
+        for sample in samples {
+            let count = all.len();
+            for (label, value) in sample.labels.iter().filter(|(_, value)| is_current(value)) {
+                let own = pairs
+                    .range((value.clone(), String::new())..)
+                    .take_while(|(group, _)| group == value);
+                for (_, name) in own {
+                    let mut named = sample.clone();
+                    named.labels.insert(label.clone(), name.clone());
+                    all.push(named);
+                }
+            }
+            all.extend((all.len() == count).then_some(sample));
+        }
+        Ok(all)
+    }
+
     /// Resolves, ignores or reopens a group.
     #[boxed]
     pub async fn set_error_status(
@@ -97,8 +138,8 @@ impl Service {
         status: ErrorStatus,
     ) -> Result<(), Refusal> {
         caller.audit_detail("status", serde_json::json!(status));
-        self.mark(caller, |marks| marks.set(fingerprint, status))
-            .await
+        let change = |marks: &Marks, current: &_| marks.set(fingerprint, status, current);
+        self.mark(caller, &[fingerprint], change).await
     }
 
     /// Merges a group into another, or with `None` separates it again.
@@ -109,21 +150,25 @@ impl Service {
         fingerprint: &str,
         into: Option<&str>,
     ) -> Result<(), Refusal> {
-        let change = |marks: &Marks| {
-            let change = marks.merge(fingerprint, into)?;
+        let change = |marks: &Marks, current: &_| {
+            let change = marks.merge(fingerprint, into, current)?;
             caller.audit_detail("into", into);
             Ok(change)
         };
-        self.mark(caller, change).await
+        let names = Vec::from_iter(into.into_iter().chain([fingerprint]));
+        self.mark(caller, &names, change).await
     }
 
     async fn mark(
         &self,
         caller: &Caller,
-        change: impl FnOnce(&Marks) -> Result<Change, QueryError>,
+        names: &[&str],
+        change: impl FnOnce(&Marks, &BTreeSet<String>) -> Result<Change, QueryError>,
     ) -> Result<(), Refusal> {
         let tenant = caller.tenant_for(Access::Edit)?;
-        let change = change(&self.marks(&tenant).await?.0);
+        let (marks, _) = self.marks(&tenant).await?;
+        let reader = Reader::new((*self.engine).clone(), tenant.clone());
+        let change = change(&marks, &reader.current_groups(&marks, names).await);
         let (name, mark) = change.map_err(|error| Refusal::Invalid(error.to_string()))?;
         let (key, objects) = (
             audited_key(caller, &tenant, KIND, &name)?,

@@ -4,6 +4,7 @@
 //! **Invariant:** a map comes only from an upload. No address in an event or a map is ever fetched.
 
 mod bundle;
+mod expression;
 mod functions;
 mod index;
 mod map;

@@ -17,6 +17,7 @@ const SCRIPTS_MAX: usize = 32;
 /// An event with a stack trace of JavaScript.
 pub struct Failure<'a> {
     pub stack: &'a str,
+    pub message: &'a str,
     release: &'a str,
     service: &'a str,
     data: Data,
@@ -33,9 +34,16 @@ struct Data {
 impl<'a> Failure<'a> {
     /// From an event's columns; `data` is JSON.
     #[must_use]
-    pub fn new(stack: &'a str, release: &'a str, service: &'a str, data: &str) -> Self {
+    pub fn new(
+        stack: &'a str,
+        message: &'a str,
+        release: &'a str,
+        service: &'a str,
+        data: &str,
+    ) -> Self {
         Self {
             stack,
+            message,
             release,
             service,
             data: serde_json::from_str(data).unwrap_or_default(),
@@ -78,9 +86,16 @@ pub fn failures(batch: &EventBatch) -> impl Iterator<Item = (usize, Failure<'_>)
         watershed_work::spend(row.bytes());
         let text = |column| row.get(column).ok()??.as_str();
         let stack = text(Column::ErrorStack)?;
-        let [release, service] = [Column::ServiceVersion, Column::ServiceName]
-            .map(|column| text(column).unwrap_or_default());
-        Some((at, Failure::new(stack, release, service, &data_of(row))))
+        let [message, release, service] = [
+            Column::ErrorMessage,
+            Column::ServiceVersion,
+            Column::ServiceName,
+        ]
+        .map(|column| text(column).unwrap_or_default());
+        Some((
+            at,
+            Failure::new(stack, message, release, service, &data_of(row)),
+        ))
     })
 }
 

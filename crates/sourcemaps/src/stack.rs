@@ -8,6 +8,7 @@ use serde::Serialize;
 use watershed_grouping::{CODE_PREFIX, frame_mark, is_library_path, without_mark};
 
 use crate::Map;
+use crate::expression::move_to_expression;
 use crate::map::Place;
 use crate::paths::decoded;
 
@@ -99,9 +100,10 @@ impl<'a> Frame<'a> {
     }
 }
 
-/// Applies the maps that `map_of` has for the paths of scripts.
+/// Applies the maps that `map_of` has for the paths of scripts. `message` is that of the error.
 pub fn resolve<'m>(
     stack: &str,
+    message: &str,
     has_excerpts: bool,
     map_of: impl Fn(&str) -> Option<&'m Map>,
 ) -> Resolved {
@@ -111,10 +113,13 @@ pub fn resolve<'m>(
         .enumerate()
         .filter_map(|(at, text)| Some((at, Frame::of(text)?)));
     let mut places = BTreeMap::new();
-    for (at, frame) in frames.take(FRAMES_MAX) {
+    for (number, (at, frame)) in frames.take(FRAMES_MAX).enumerate() {
         match *maps.entry(frame.path).or_insert_with(|| map_of(frame.path)) {
             Some(map) => {
-                if let Some(place) = map.place(frame.line - 1, frame.column - 1) {
+                if let Some(mut place) = map.place(frame.line - 1, frame.column - 1) {
+                    if number == 0 {
+                        move_to_expression(&mut place, message);
+                    }
                     places.insert(at, (place, frame.function));
                     resolved.mapped.insert(frame.path.to_owned());
                 }

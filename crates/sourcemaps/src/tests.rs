@@ -85,7 +85,7 @@ fn map(shift: u32) -> Vec<u8> {
 
 fn mapped(stack: &str, shift: u32) -> Resolved {
     let map = Map::decode(&map(shift)).unwrap();
-    resolve(stack, true, |path| path.contains("app").then_some(&map))
+    resolve(stack, "", true, |path| path.contains("app").then_some(&map))
 }
 
 #[test]
@@ -348,7 +348,7 @@ fn sources_have_the_paths_of_the_project() {
     ] {
         let map = json!({ "version": 3, "sources": [source], "names": [], "mappings": "AAAA" });
         let map = Map::decode(map.to_string().as_bytes()).unwrap();
-        let stack = resolve("at app.js:1:1", false, |_| Some(&map)).stack;
+        let stack = resolve("at app.js:1:1", "", false, |_| Some(&map)).stack;
         assert_eq!(stack.unwrap(), format!("    at {frame}"));
     }
 }
@@ -450,7 +450,7 @@ proptest! {
         let file = changed(map(0), changes);
         if let Ok(map) = Map::memory_bytes(&file).and_then(|_| Map::decode(&file)) {
             let stack = format!("Error: first\n{}\nlast", frames.join("\n"));
-            let text = resolve(&stack, true, |_| Some(&map)).stack.unwrap_or(stack.clone());
+            let text = resolve(&stack, "", true, |_| Some(&map)).stack.unwrap_or(stack.clone());
             prop_assert!(text.starts_with("Error: first\n") && text.ends_with("\nlast"));
             prop_assert!(text.lines().count() - stack.lines().count() <= frames.len());
         }

@@ -46,6 +46,7 @@ mod system;
 pub mod tail;
 mod time_unit;
 mod trace_context;
+mod traceback;
 mod visit;
 pub mod web_vitals;
 mod workload;

@@ -14,7 +14,7 @@ use crate::json::{self, Object, mismatch, searchable, with_member};
 use crate::normalize::{self, UrlParts};
 use crate::system::{EventTime, storable, write_shared};
 use crate::visit::Visit;
-use crate::{Context, Fault, InvalidRequest, Rejects, Transformed, Warning, Warnings};
+use crate::{Context, Fault, InvalidRequest, Rejects, Transformed, Warning, Warnings, traceback};
 
 /// A request of records that all become one type of event: an object, an array of objects, or one object a line.
 ///
@@ -172,6 +172,8 @@ impl<'c> Rows<'c> {
                 data: None,
                 version_tag: None,
                 has_stack: false,
+                has_exception: false,
+                logged: None,
                 visit: is_of_visitor(source).then(Visit::default),
                 // The URL of a timed request is that of the resource.
                 page_column: match kind {
@@ -237,6 +239,9 @@ pub(crate) struct Row<'w, 'b> {
     /// The JSON of another name of the release. Source maps need it, so it is stored with a stack trace.
     pub(crate) version_tag: Option<String>,
     has_stack: bool,
+    has_exception: bool,
+    /// The exception in its message.
+    logged: Option<[String; 3]>,
     visit: Option<Visit>,
     /// The column that has the URL of the visitor's page.
     page_column: Column,
@@ -330,9 +335,16 @@ impl Row<'_, '_> {
         }
     }
 
+    /// Writes the message of a log line, and the exception in it unless the event gets another.
+    pub(crate) fn log_message(&mut self, message: Option<impl AsRef<str>>) {
+        self.logged = (message.as_ref()).and_then(|message| traceback::of(message.as_ref()));
+        self.text(Column::LogMessage, message);
+    }
+
     fn put_text(&mut self, column: Column, value: &str) {
         watershed_work::spend(value.len());
         self.has_stack |= column == Column::ErrorStack;
+        self.has_exception |= traceback::COLUMNS.contains(&column);
         if !normalize::is_identifier(column) {
             self.out.str(column, value);
         } else if let Some(id) = normalize::identifier(column, value) {
@@ -437,6 +449,8 @@ impl Row<'_, '_> {
     }
 
     fn close(mut self) {
+        let logged = self.logged.take().filter(|_| !self.has_exception);
+        traceback::columns(logged.as_ref()).for_each(|(column, text)| self.put_text(column, text));
         if let Some(mut visit) = self.visit {
             let origin = &self.context.origin;
             let country = origin.country(self.named_address, self.is_from_app);

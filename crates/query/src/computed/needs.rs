@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
-use watershed_grouping::is_earlier;
+use watershed_grouping::fingerprints_in;
 use watershed_schema::Column;
 
 use super::{GROUP, NAMES, PERSON};
@@ -23,8 +23,8 @@ pub struct Needs {
     pub(super) taken: Vec<&'static str>,
     pub(super) person_keys: Keys,
     pub(super) group_keys: Keys,
-    /// Its constants that can be fingerprints of an earlier release.
-    pub(super) fingerprints: BTreeSet<String>,
+    /// The fingerprints in its constants and parameters.
+    pub(crate) fingerprints: BTreeSet<String>,
 }
 
 impl Needs {
@@ -49,10 +49,10 @@ impl Needs {
         }
         let tokens = Vec::from_iter(expanded.iter().map(|token| &token.token));
         for (at, token) in tokens.iter().enumerate() {
-            if let Token::SingleQuotedString(text) = token
-                && is_earlier(text)
-            {
-                self.fingerprints.insert(text.clone());
+            if let Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text) = token {
+                self.add_constant(text);
+            } else if let Token::DollarQuotedString(quoted) = token {
+                self.add_constant(&quoted.value);
             }
             let Token::Word(word) = token else { continue };
             let name = NAMES
@@ -62,6 +62,11 @@ impl Needs {
                 self.add_name(name, &tokens[..at], &tokens[at + 1..]);
             }
         }
+    }
+
+    /// A text can also be a list, as an array of PostgreSQL is.
+    pub(crate) fn add_constant(&mut self, text: &str) {
+        (self.fingerprints).extend(fingerprints_in(text).map(str::to_owned));
     }
 
     fn add_name(&mut self, name: &'static str, before: &[&Token], after: &[&Token]) {

@@ -7,7 +7,8 @@ use datafusion::prelude::{coalesce, lit};
 use watershed_schema::conventions::LEVELS;
 use watershed_schema::{Column, EventType};
 
-use super::{Needs, column, fingerprint};
+use super::{Needs, column};
+use crate::fingerprint;
 use crate::functions::shown::SHOWN_PATH;
 use crate::functions::spans::{CLIENT, CONSUMER, IS_REQUEST, PRODUCER, SERVER};
 use crate::functions::{
@@ -40,7 +41,7 @@ pub(crate) fn value(name: &str, needs: &Needs) -> Result<Option<Expr>> {
     }))
 }
 
-pub(super) fn is_a(kind: EventType) -> Expr {
+fn is_a(kind: EventType) -> Expr {
     column(Column::EventType).eq(lit(kind.as_str()))
 }
 

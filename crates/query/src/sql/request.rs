@@ -25,7 +25,7 @@ use crate::scan::events::Events;
 use crate::scan::time_travel::{EVENTS_AT, EventsAt};
 use crate::upstream;
 use crate::usage::{USAGE, UsageFunction};
-use crate::{Engine, QueryError, session};
+use crate::{Engine, QueryError, fingerprint, session};
 
 const EVENTS: &str = "events";
 const PERSONS: &str = "persons";
@@ -103,7 +103,15 @@ impl Request {
         let session =
             open(self.engine.limits.memory_bytes, self.engine.partitions()).map_err(failed)?;
         let mut state = Box::new(session.state());
-        let plan = self.plan_sql(&session, &mut state).await?;
+        let mut plan = self.plan_sql(&session, &mut state).await?;
+        if self.engine.reads_earlier_fingerprints
+            && self
+                .sql
+                .to_ascii_lowercase()
+                .contains(fingerprint::FUNCTION)
+        {
+            plan = fingerprint::in_calls(plan, &self.needs().fingerprints).map_err(failed)?;
+        }
         let read_only = SQLOptions::new()
             .with_allow_ddl(false)
             .with_allow_dml(false)
@@ -163,7 +171,7 @@ impl Request {
             }
             .map_err(failed)
         };
-        let named = || threads::compute(self.is_long(), || Needs::of(&self.sql));
+        let named = || self.needs();
         // In a subquery of `events`, that name must not be taken for the column of `persons`.
         let missed = if reads(PERSONS) && reads(EVENTS) && named().names().contains(&PERSON_ID) {
             Missed::Names(vec![PERSON_ID])
@@ -188,6 +196,19 @@ impl Request {
         self.replace_events(session, events.into_view())?;
         let plan = finish(self.planned(state, self.parse(state)?).await)?;
         unused_columns::of_view(plan).map_err(failed)
+    }
+
+    /// The columns and fingerprints that the statement and its parameters name.
+    fn needs(&self) -> Needs {
+        let mut needs = threads::compute(self.is_long(), || Needs::of(&self.sql));
+        let bound = self.params.iter().filter_map(|param| match param {
+            Param::Text(text) => Some(text.as_str()),
+            _ => None,
+        });
+        for text in bound.chain(self.engine.postgres.iter().flat_map(|it| it.texts())) {
+            needs.add_constant(text);
+        }
+        needs
     }
 
     fn is_long(&self) -> bool {

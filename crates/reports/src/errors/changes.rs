@@ -32,10 +32,11 @@ impl Reader {
         wanted: ErrorChange,
         known: &KnownErrors,
     ) -> Result<(Vec<Sample>, Option<String>), QueryError> {
+        let reader = self.of_groups();
         let ranges = [0, MARGIN_US]
             .map(|margin| frame.seen_sql(selection.from_us - margin, selection.to_us + margin));
         let sql = Statements::within(selection, marks, self.engine.placeholders(), ranges)?;
-        let mut rows = self.error_rows(&sql, None, EXAMINED_MAX + 1).await?;
+        let mut rows = reader.error_rows(&sql, None, EXAMINED_MAX + 1).await?;
         let warning = (rows.len() > EXAMINED_MAX).then(|| {
             format!("only the {EXAMINED_MAX} most frequent error groups of the window were examined; narrow the search")
         });
@@ -43,7 +44,7 @@ impl Reader {
         let is_unknown = |row: &&Row| !row.names().any(|name| known.0.lock().contains(name));
         let mut unknown = Vec::from_iter(rows.iter().filter(is_unknown).flat_map(Row::names));
         unknown.retain(|_| wanted != ErrorChange::Returned);
-        let older = self.seen_before(&sql, &unknown, frame).await?;
+        let older = reader.seen_before(&sql, &unknown, frame).await?;
         let sample = |row: &Row| {
             let name = &row.fingerprint;
             let change = match marks.of(name).map(|mark| (mark.status, mark.at_us)) {
@@ -70,7 +71,7 @@ impl Reader {
                     ("services", Vec::from_iter(services).join(", ")),
                 ]),
                 value: row.count as f64,
-                events: marks.search(name),
+                events: marks.search(name, Vec::new()),
                 first_ms: Some(row.first_us / 1000),
                 is_sequel: change == "new" && !is_new,
                 ..Sample::default()

@@ -1,6 +1,6 @@
 //! The statuses and merges of error groups. Each is an object whose name is the fingerprint.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -34,6 +34,10 @@ pub struct Mark {
     /// For an earlier fingerprint: the groups of its events, once they have been looked for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) successors: Option<Vec<String>>,
+    /// The fingerprints whose events have not been found yet. `None` until they have been looked for,
+    /// unless all were current when the mark was set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) pending: Option<Vec<String>>,
     /// The time of the user's change. It is 0 in an object that has not been changed since.
     #[serde(default)]
     pub(super) at_us: i64,
@@ -101,52 +105,84 @@ impl Marks {
 
     /// Each merged fingerprint with its group.
     pub(super) fn merged(&self) -> impl Iterator<Item = (&str, &str)> {
-        let names = self.newest.keys().filter(|name| !is_earlier(name));
-        let pairs = names.map(|name| (name.as_str(), self.group(name)));
+        let pairs = self.marked().map(|name| (name, self.group(name)));
         pairs.filter(|(name, group)| name != group)
     }
 
     /// The groups that have a mark.
     pub(super) fn marked(&self) -> impl Iterator<Item = &str> {
-        self.newest.keys().map(String::as_str)
+        let has_passed_on = |name: &str| {
+            let successors = self
+                .stored
+                .get(name)
+                .and_then(|mark| mark.successors.as_ref());
+            successors.is_some_and(|all| !all.is_empty() && all.iter().all(|one| one != name))
+        };
+        let names = self.newest.keys().map(String::as_str);
+        names.filter(move |name| !is_earlier(name) && !has_passed_on(name))
     }
 
     pub(super) fn of(&self, group: &str) -> Option<&Mark> {
         self.stored.get(self.newest.get(group)?)
     }
 
-    fn change(&self, name: &str, status: ErrorStatus, merged_into: Option<String>) -> Change {
+    /// `current` are fingerprints that events are known to have now.
+    fn change(
+        &self,
+        name: &str,
+        status: ErrorStatus,
+        merged_into: Option<String>,
+        current: &BTreeSet<String>,
+    ) -> Change {
+        let is_known =
+            current.contains(name) && merged_into.iter().all(|into| current.contains(into));
         let may_apply = |(other, mark): (&String, &Mark)| {
-            let has_it = |all: &Vec<String>| all.iter().any(|one| one == name);
-            is_earlier(other) && mark.successors.as_ref().is_none_or(has_it)
+            let has_it = mark.successors.iter().flatten().any(|one| one == name);
+            other != name && (has_it || mark.pending.is_none() || !is_known)
         };
         // Without an object, the group would keep the mark of another name.
         let is_needed = status != ErrorStatus::Open
             || merged_into.is_some()
             || is_earlier(name)
             || self.stored.iter().any(may_apply);
+        // The groups that have left it keep sharing its mark.
+        let successors = self
+            .stored
+            .get(name)
+            .and_then(|mark| mark.successors.clone());
         let mark = Mark {
             status,
             merged_into,
             is_current: true,
-            successors: None,
+            successors: successors.filter(|_| is_known),
+            pending: is_known.then(Vec::new),
             at_us: 0,
         };
         (name.to_owned(), is_needed.then_some(mark))
     }
 
     /// Resolves, ignores or reopens the group of a fingerprint.
-    pub fn set(&self, fingerprint: &str, status: ErrorStatus) -> Result<Change, QueryError> {
+    pub fn set(
+        &self,
+        fingerprint: &str,
+        status: ErrorStatus,
+        current: &BTreeSet<String>,
+    ) -> Result<Change, QueryError> {
         check_fingerprint("fingerprint", fingerprint)?;
         if status == ErrorStatus::Regressed {
             let message = "\"regressed\" is not one of open, resolved, ignored";
             return Err(QueryError::invalid("status", message));
         }
-        Ok(self.change(self.group(fingerprint), status, None))
+        Ok(self.change(self.group(fingerprint), status, None, current))
     }
 
     /// Merges a group into another, or with `None` makes it an open group of its own.
-    pub fn merge(&self, fingerprint: &str, into: Option<&str>) -> Result<Change, QueryError> {
+    pub fn merge(
+        &self,
+        fingerprint: &str,
+        into: Option<&str>,
+        current: &BTreeSet<String>,
+    ) -> Result<Change, QueryError> {
         check_fingerprint("fingerprint", fingerprint)?;
         into.map_or(Ok(()), |into| check_fingerprint("into", into))?;
         let group = into.map(|into| self.group(into));
@@ -162,6 +198,11 @@ impl Marks {
             let message = format!("{fingerprint} is not merged into another group");
             return Err(QueryError::invalid("fingerprint", message));
         }
-        Ok(self.change(fingerprint, ErrorStatus::Open, group.map(str::to_owned)))
+        Ok(self.change(
+            fingerprint,
+            ErrorStatus::Open,
+            group.map(str::to_owned),
+            current,
+        ))
     }
 }

@@ -2,18 +2,20 @@
 
 use serde::Deserialize;
 use serde_json::{Value, json};
-use watershed_grouping::{EARLIER_RELEASES, MESSAGE_TYPE, REPORT_GAP_US, is_earlier};
+use watershed_grouping::{MESSAGE_TYPE, REPORT_GAP_US};
 use watershed_panels::Labels;
+use watershed_query::fingerprint::joined_value_sql;
 use watershed_query::{QueryError, SearchTerm, search_terms};
 use watershed_schema::Placeholders;
 use watershed_schema::sql::literal;
 
 use super::Marks;
+use super::earlier::with_earlier_values;
 use crate::selection::{MICROS, Selection, between, list, trend};
 use crate::whole;
 
 /// Discards most events before their stack traces are parsed.
-const MAY_BE_EXCEPTION: &str =
+pub(super) const MAY_BE_EXCEPTION: &str =
     "(error_stack IS NOT NULL OR error_type IS NOT NULL AND error_message IS NOT NULL
     OR event_source = 'sentry' AND event_name = 'message' AND log_level IN ('error', 'fatal'))";
 /// OpenTelemetry's conventions give these levels to exceptions that are no failure.
@@ -27,15 +29,19 @@ const WITHOUT_TYPE: &str = "CASE WHEN ends_with(concat('.', error_type), concat(
 const OF_TRACE: &str =
     "person_id person group_id group actor_id actor_name anonymous_id session_id";
 /// Where an exception happened for the visitor.
-pub(super) const CONTEXT: [&str; 7] = [
+pub(super) const CONTEXT: [&str; 6] = [
     "session_id",
     "http_url",
     "http_route",
     "browser_name",
     "browser_version",
-    "os_name",
     "device_type",
 ];
+
+/// The system of a request's client. `os_name` can be that of the server or of a proxy.
+const VISITOR_SYSTEM: &str = "user_agent(http_user_agent, 'os')";
+/// The field of the places that are the values of a group's events in release 0.1.4.
+pub(super) const JOINED: &str = "joined";
 
 /// The fields whose frequent values describe a group, and the values of each.
 const PLACES: [&str; 4] = [
@@ -59,7 +65,7 @@ fn is_of_trace(term: &SearchTerm) -> bool {
 /// The SQL condition for the exceptions of a search. The other events of their traces are within `times`.
 pub(crate) fn condition(terms: &[SearchTerm], times: &str) -> String {
     let part = |term: &SearchTerm| {
-        let mut own = term.condition.clone();
+        let mut own = with_earlier_values(&term.condition);
         if is_of_trace(term) {
             let traces = whole::having("trace_id", &[&own], times);
             own = format!("({own}) OR coalesce(trace_id, '') IN ({traces})");
@@ -164,34 +170,6 @@ fn message(own: &str) -> String {
     format!("CASE WHEN {IS_MESSAGE} THEN log_message ELSE {own} END")
 }
 
-/// SQL for the fingerprints of an event in earlier releases, and the condition that one is among `names`.
-/// Each starts with a space, because as a constant it would replace the value of `error_fingerprint`.
-fn earlier(names: &[&str]) -> (String, String) {
-    let values = EARLIER_RELEASES.map(|release| {
-        format!(
-            "concat(' ', _earlier_fingerprint(error_type, error_message, error_stack, '{release}'))"
-        )
-    });
-    let names = Vec::from_iter(names.iter().map(|name| literal(&format!(" {name}")))).join(", ");
-    let conditions = values
-        .each_ref()
-        .map(|value| format!("{value} IN ({names})"));
-    (
-        values.join(" || "),
-        format!("({})", conditions.join(" OR ")),
-    )
-}
-
-/// The groups of the events that had one of these fingerprints, the most frequent first.
-pub(super) fn successors(names: &[&str], from_us: i64, to_us: i64) -> String {
-    let (values, is_named) = earlier(names);
-    format!(
-        "SELECT coalesce(error_fingerprint, '') AS fingerprint, {values} AS earlier, count(*) AS n FROM events
-         WHERE {} AND {MAY_BE_EXCEPTION} AND {is_named} GROUP BY 1, 2 ORDER BY 3 DESC, 1 LIMIT 50000",
-        between(from_us, to_us)
-    )
-}
-
 /// SQL for the group of an event.
 fn group_of(marks: &Marks) -> String {
     let column = "error_fingerprint";
@@ -280,7 +258,7 @@ impl<'a> Statements<'a> {
     }
 
     /// The condition for the events of some groups.
-    fn of_groups(&self, groups: &[&str]) -> String {
+    pub(super) fn of_groups(&self, groups: &[&str]) -> String {
         let merged = self
             .marks
             .merged()
@@ -386,21 +364,32 @@ impl<'a> Statements<'a> {
         )
     }
 
-    /// The most frequent values of each of [`PLACES`] among the events of a group.
-    pub(super) fn places(&self, group: &str) -> String {
-        let columns = PLACES.join(", ");
+    /// The most frequent values of each of [`PLACES`] among the failures of a group, and those of [`JOINED`].
+    pub(super) fn places(&self, group: &str, packing: Packing) -> String {
+        let carried = PLACES.map(|field| format!("left({field}, 512)"));
+        let carried = Vec::from_iter(carried.into_iter().chain([joined_value_sql()]));
+        let options = json!({
+            "merged": Value::from_iter(self.marks.merged()),
+            "wanted": group,
+            "is_filled": true,
+            "width_us": i64::MAX,
+        });
+        let keys = Vec::from_iter((0..carried.len()).map(|at| format!("key{at}")));
+        let fields = (keys.iter().zip(PLACES.into_iter().chain([JOINED])))
+            .map(|(key, field)| format!(" WHEN {key} IS NOT NULL THEN '{field}'"));
+        let events = format!("{} AND {MAY_BE_EXCEPTION}", self.range());
         format!(
-            "SELECT * FROM (
+            "{} SELECT * FROM (
                SELECT field, value, CAST(n AS DOUBLE) / max(n) OVER () AS share,
                  row_number() OVER (PARTITION BY field ORDER BY n DESC, value) AS place
-               FROM (SELECT CASE {} END AS field, coalesce({columns}) AS value, sum(n) AS n
-                 FROM ({}) GROUP BY GROUPING SETS ((), ({}))))
-             WHERE place <= {PLACES_MAX} AND value IS NOT NULL ORDER BY field, place",
-            PLACES
-                .map(|field| format!("WHEN {field} IS NOT NULL THEN '{field}'"))
-                .join(" "),
-            self.counts(&[group], &columns, "true"),
-            PLACES.join("), (")
+               FROM (SELECT CASE{} END AS field, coalesce({}) AS value, sum(n) AS n
+                 FROM occurrences WHERE fingerprint = {} GROUP BY GROUPING SETS ((), ({}))))
+             WHERE place <= CASE field WHEN '{JOINED}' THEN 20 ELSE {PLACES_MAX} END AND value IS NOT NULL ORDER BY field, place",
+            occurrences(&[events], &carried, packing, &options),
+            String::from_iter(fields),
+            keys.join(", "),
+            literal(group),
+            keys.join("), (")
         )
     }
 
@@ -461,7 +450,7 @@ impl<'a> Statements<'a> {
     pub(super) fn recent(&self, group: &str) -> String {
         format!(
             "SELECT timestamp, id, event_type, event_source, service_name, service_version, error_type, {} AS error_message,
-               error_stack, data, trace_id, span_id, http_path, {}
+               error_stack, data, trace_id, span_id, http_path, os_name, {VISITOR_SYSTEM} AS visitor_system, {}
              FROM events WHERE {} AND {} ORDER BY timestamp DESC, id DESC LIMIT 20",
             message("error_message"),
             CONTEXT.join(", "),
@@ -476,7 +465,8 @@ impl<'a> Statements<'a> {
             format!("first_value({column} ORDER BY timestamp, id) FILTER (WHERE {column} IS NOT NULL) AS {column}")
         });
         format!(
-            "SELECT trace_id, {} FROM events WHERE {} AND trace_id IN ({})
+            "SELECT trace_id, {}, first_value({VISITOR_SYSTEM} ORDER BY timestamp, id) FILTER (WHERE {VISITOR_SYSTEM} IS NOT NULL)
+               AS visitor_system FROM events WHERE {} AND trace_id IN ({})
                AND (session_id IS NOT NULL OR is_request) GROUP BY 1",
             first.join(", "),
             whole::around(self.selection.from_us, self.selection.to_us),
@@ -484,12 +474,8 @@ impl<'a> Statements<'a> {
         )
     }
 
-    /// The newest event of a group, which a link can name by an earlier fingerprint.
-    pub(super) fn newest(&self, group: &str, is_selected: bool) -> String {
-        let events = match is_earlier(group) {
-            true => earlier(&[group]).1,
-            false => self.of_groups(&[group]),
-        };
+    /// The newest of some events.
+    pub(super) fn newest(&self, events: &str, is_selected: bool) -> String {
         format!(
             "SELECT timestamp, error_fingerprint AS fingerprint, {MICROS} AS value FROM events
              WHERE {} AND error_fingerprint IS NOT NULL AND {events} ORDER BY timestamp DESC LIMIT 1",

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 
-use watershed_grouping::is_earlier;
 use watershed_query::QueryError;
 
 use super::{ErrorStatus, LOOKBACK_US, Marks, Statements};
@@ -48,8 +47,7 @@ impl Reader {
         sql: &Statements<'_>,
         wanted: ErrorStatus,
     ) -> Result<String, QueryError> {
-        // As a constant, an earlier fingerprint would replace the value of `error_fingerprint`.
-        let mut marked = Vec::from_iter(sql.marks.marked().filter(|name| !is_earlier(name)));
+        let mut marked = Vec::from_iter(sql.marks.marked());
         let regressed = match wanted {
             ErrorStatus::Resolved | ErrorStatus::Regressed => self.regressed(sql, &marked).await?,
             ErrorStatus::Open | ErrorStatus::Ignored => BTreeSet::new(),

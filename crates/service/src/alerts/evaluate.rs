@@ -242,6 +242,20 @@ impl Evaluator {
         Ok((series.into_iter().filter_map(last).collect(), warnings))
     }
 
+    /// The samples of a rule with the earlier fingerprints that these texts name.
+    pub(crate) async fn named(
+        &self,
+        rule: &Rule,
+        samples: Vec<Sample>,
+        texts: &[&str],
+        to_ms: i64,
+    ) -> Result<Vec<Sample>, Refusal> {
+        let frame = window(rule, to_ms, rule.window_ms);
+        (self.service)
+            .with_named_fingerprints(&self.caller, samples, texts, &frame)
+            .await
+    }
+
     pub(super) fn watch(&self, rule: &Rule) -> Result<Option<Watch>, Refusal> {
         Watch::of(rule).map_err(|error| Failures::of(&self.caller).query(&error))
     }

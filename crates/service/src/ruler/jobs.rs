@@ -8,10 +8,11 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use tokio::time::{Instant, timeout};
 use watershed_access::{Access, Refusal};
-use watershed_alerts::{Activity, Group, Matches, Rule, RuleState, Sample};
+use watershed_alerts::{Activity, Group, Matches, Rule, RuleState, Sample, Silences};
 use watershed_lake::storage::health;
 use watershed_memory::request;
 use watershed_panels::Labels;
+use watershed_reports::errors::fingerprints_in;
 
 use super::others;
 use super::tenant::Tenant;
@@ -25,6 +26,9 @@ pub(super) struct Due {
     pub(super) rule: Arc<Rule>,
     known: Arc<BTreeSet<u64>>,
     needs_activity: bool,
+    /// The labels of its alerts that can be fingerprints.
+    fingerprints: Vec<String>,
+    silences: Arc<Silences>,
 }
 
 fn hash(labels: &Labels) -> u64 {
@@ -33,8 +37,14 @@ fn hash(labels: &Labels) -> u64 {
 }
 
 impl Due {
-    pub(super) fn new(rule: &Arc<Rule>, state: &RuleState) -> Self {
+    pub(super) fn new(rule: &Arc<Rule>, state: &RuleState, silences: &Arc<Silences>) -> Self {
+        let labels = state.alerts.iter().flat_map(|alert| alert.labels.values());
         Self {
+            fingerprints: labels
+                .filter(|value| fingerprints_in(value).eq([value.as_str()]))
+                .cloned()
+                .collect(),
+            silences: Arc::clone(silences),
             rule: Arc::clone(rule),
             needs_activity: state.needs_activity(),
             known: Arc::new(
@@ -223,7 +233,13 @@ fn without_examples(matches: Matches, refusal: &Refusal) -> Matches {
 
 async fn matches(
     evaluator: Arc<Evaluator>,
-    Due { rule, known, .. }: Due,
+    Due {
+        rule,
+        known,
+        fingerprints,
+        silences,
+        ..
+    }: Due,
     counted: Option<Vec<Sample>>,
     to_ms: i64,
 ) -> Result<Matches, Refusal> {
@@ -235,6 +251,12 @@ async fn matches(
         Box::pin(evaluator.record(&rule, samples, to_ms)).await?;
         return Ok(Matches::default().warned(&warnings));
     }
+    let texts = Vec::from_iter(
+        silences
+            .matchers()
+            .chain(fingerprints.iter().map(String::as_str)),
+    );
+    let samples = Box::pin(evaluator.named(&rule, samples, &texts, to_ms)).await?;
     let is_known = |labels: &Labels| known.contains(&hash(labels));
     let mut matches = request::compute(|| evaluator.matches(&rule, samples, is_known, to_ms))?;
     if let Err(refusal) = Box::pin(evaluator.add_lines(&rule, &mut matches, to_ms)).await {

@@ -135,7 +135,11 @@ impl Maps {
         let maps = BTreeMap::from_iter(maps);
         // A frame may read much of its map, and an interruption must not look like a panic.
         watershed_work::spend(maps.values().map(|map| map.bytes()).sum());
-        let resolved = || resolve(failure.stack, has_excerpts, |path| maps.get(path)?.map());
+        let resolved = || {
+            resolve(failure.stack, failure.message, has_excerpts, |path| {
+                maps.get(path)?.map()
+            })
+        };
         watershed_supervision::isolate("source-map", resolved).unwrap_or_default()
     }
 
@@ -162,6 +166,7 @@ impl Maps {
             .to_owned();
         let failure = Failure::new(
             &raw,
+            text("error_message"),
             text("service_version"),
             text("service_name"),
             text("data"),

@@ -15,7 +15,7 @@ use super::work::Work;
 use super::{descriptor, log_ids, truncate};
 use crate::access_log::Request;
 use crate::system::EventTime;
-use crate::{Fault, InvalidRequest, json, level, normalize, time_unit};
+use crate::{Fault, InvalidRequest, json, level, normalize, time_unit, traceback};
 
 #[derive(Default)]
 struct Record<'a> {
@@ -72,9 +72,13 @@ pub(super) fn record(
         record.columns(scope, &known),
     );
     let request = (work.context.reads_access_logs).then(|| record.request(scope, &columns));
+    let is_sent = |column| columns.has(column) || scope.fills(column);
+    let exception = (known.message.or(text.as_deref()).and_then(traceback::of))
+        .filter(|_| !traceback::COLUMNS.into_iter().any(is_sent));
     scope.row(work, |row| {
         row.str(Column::Id, id.as_str());
         columns.write(row);
+        traceback::columns(exception.as_ref()).for_each(|(column, text)| row.str(column, text));
         if let Some(Some(request)) = &request {
             request.write(row);
         }

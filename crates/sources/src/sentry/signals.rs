@@ -87,7 +87,7 @@ pub(super) fn add_log(
         row.name("log");
         row.time(time_us)?;
         row.level(&log.text("level")?.unwrap_or_default());
-        row.text(Column::LogMessage, log.id("body")?);
+        row.log_message(log.id("body")?);
         row.text(Column::LogLogger, attributes.text("logger.name"));
         row.text(Column::TraceId, log.id("trace_id")?);
         let span = log

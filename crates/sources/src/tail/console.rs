@@ -67,7 +67,7 @@ pub(crate) fn write_line(line: &Object<'_>, row: &mut Row<'_, '_>) {
     let method = line.text("level").or_absent().unwrap_or_default();
     let own = matches!(&*method, "log" | "info").then(|| own_level(line));
     row.level(own.flatten().unwrap_or(&method));
-    row.text(Column::LogMessage, line.raw("message").map(message));
+    row.log_message(line.raw("message").map(message));
     let errors = line.list("errorInfo").or_absent().unwrap_or_default();
     write_exception(
         &errors.into_iter().find_map(Object::of).unwrap_or_default(),

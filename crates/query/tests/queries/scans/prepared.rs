@@ -395,11 +395,10 @@ async fn errors_that_do_not_fit_into_memory_spill() {
 #[tokio::test(flavor = "multi_thread")]
 async fn search_for_successors_continues_after_its_deadline() {
     let (mut shop, recent) = (Shop::new().await, selection("", 2 * HOUR_US));
-    let release = watershed_grouping::EARLIER_RELEASES[0];
+    let release = watershed_grouping::EARLIER_RELEASES[1];
     let earlier = watershed_grouping::earlier_fingerprint(
         release,
-        "LockError",
-        "default row 0 is locked",
+        ["LockError", "default row 0 is locked", ""],
         "",
     );
     let stored = || marks(earlier.as_deref().unwrap(), &json!({ "status": "ignored" }));

@@ -50,8 +50,10 @@ impl Runner {
                         && is_healthy(first)
                 };
                 match batches.iter_mut().find(fits) {
-                    Some((.., all)) => all.push(Due::new(rule, state)),
-                    None => batches.push((at_ms, is_slow, vec![Due::new(rule, state)])),
+                    Some((.., all)) => all.push(Due::new(rule, state, &self.silences)),
+                    None => {
+                        batches.push((at_ms, is_slow, vec![Due::new(rule, state, &self.silences)]));
+                    }
                 }
             }
         }
