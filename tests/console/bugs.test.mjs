@@ -1,7 +1,18 @@
 /** @file No bug is hidden in the group of another. */
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { capture, RECORDED, REPORTS, raised, sendBuild, stackOf } from "./support/bugs.mjs";
+import {
+  ambiguous,
+  assertEngineGroups,
+  capture,
+  RECORDED,
+  REPORTS,
+  raised,
+  sendBuild,
+  sendEngines,
+  stackOf,
+} from "./support/bugs.mjs";
+import { settingsFile } from "./support/receivers.mjs";
 import { startServer } from "./support/server.mjs";
 
 const server = await startServer();
@@ -10,12 +21,6 @@ const call = (tenant, path, body) => server.json(`/v1/${path}`, body, { "x-scope
 const groups = async (tenant) => (await call(tenant, "errors")).groups;
 const counts = async (tenant) => (await groups(tenant)).map((one) => one.count);
 const times = (length, make) => Array.from({ length }, (_, at) => make(at));
-
-/** For each value of `key` that occurs with several of `other`: the bugs. */
-function ambiguous(rows, key, other) {
-  const found = rows.filter((row) => rows.some((one) => one[key] === row[key] && one[other] !== row[other]));
-  return [...new Set(found.map((row) => row.bug))].sort();
-}
 
 test("each recorded bug has one group of its own in both builds, from each SDK that sends its place", async () => {
   for (const build of [1, 2]) await sendBuild(server, build);
@@ -46,6 +51,76 @@ test("each recorded bug has one group of its own in both builds, from each SDK t
   const culprit = (bug) => listed.find((one) => one.fingerprint === rows.find((row) => row.bug === bug).name).culprit;
   assert.match(culprit("java/suppressed-null"), /exportStock/);
   assert.match(culprit("go/receipt-nil"), /Receipt/);
+});
+
+test("the recorded bugs of three engines", async (t) => {
+  const own = await startServer();
+  t.after(own.kill);
+  await sendEngines(own);
+  await assertEngineGroups(own);
+  const { groups } = await own.json("/v1/errors?q=service_version:mapped");
+  assert.equal(groups.length, 18);
+  assert.equal(groups.find((one) => one.type === "PaymentError").culprit, "pay (shop.mjs)");
+});
+
+test("a traceback in a message is in the group of its exception, and goes with the message", async () => {
+  const [{ stack, kind, message, name }] = await server.sql(`SELECT error_stack AS stack, error_type AS kind,
+    error_message AS message, error_fingerprint AS name FROM events WHERE attributes.bug = 'python/ship-key-id' AND event_type = 'trace'`);
+  const lines = [
+    `Internal Server Error: /ship\n${stack}`,
+    JSON.stringify({ event: "failed", exc_info: stack }),
+    `${kind}: ${message}\nsee the Traceback (most recent call last): above`,
+  ];
+  const logRecords = lines.map((stringValue) => ({ body: { stringValue } }));
+  const stored = async (tenant) => {
+    await call(tenant, "logs", { resourceLogs: [{ scopeLogs: [{ logRecords }] }] });
+    return call(tenant, "sql", { sql: "SELECT log_message, error_type, error_stack FROM events ORDER BY _seq" });
+  };
+  assert.deepEqual(
+    (await stored("logged")).map((row) => row.log_message),
+    lines,
+  );
+  await call("logged", "snippet", { entryType: "console", name: "console.error", level: "error", message: [stack] });
+  assert.deepEqual(
+    (await groups("logged")).map((one) => [one.fingerprint, one.count]),
+    [[name, 3]],
+  );
+  await call("removed", "policy", { rules: [{ name: "texts", remove: ["log_message"] }] });
+  assert.deepEqual((await stored("removed")).flatMap(Object.values).filter(Boolean), []);
+});
+
+test("redaction of a line reaches the exception in it", async (t) => {
+  const own = await startServer({ config: settingsFile('[redaction]\nkeys = ["exc_info"]') });
+  t.after(own.kill);
+  const stack = "Error: the card of Ann\n    at pay (/shop.js:1:2)";
+  const logRecords = ["exc_info", "stack"].map((key) => ({ body: { stringValue: JSON.stringify({ [key]: stack }) } }));
+  await own.json("/v1/logs", { resourceLogs: [{ scopeLogs: [{ logRecords }] }] });
+  const rows = await own.sql("SELECT * FROM events ORDER BY _seq");
+  assert.deepEqual([JSON.stringify(rows[0]).includes("Ann"), rows[1].error_stack], [false, stack]);
+});
+
+test("places count failures, and the system is the visitor's", async () => {
+  const agents = {
+    Firefox: "Mozilla/5.0 (Windows NT 10.0; Win64; x64; rv:140.0) Gecko/20100101 Firefox/140.0",
+    Chrome:
+      "Mozilla/5.0 (Windows NT 10.0; Win64; x64) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/140.0.0.0 Safari/537.36",
+  };
+  const events = times(4, (at) => {
+    const shared = { event_name: "e", trace_id: `${at + 1}`.repeat(32), os_name: "linux", service_version: "1" };
+    const failure = { ...shared, error_type: "E", error_message: "failed" };
+    const request = { http_path: "/cart", http_user_agent: at ? agents.Firefox : agents.Chrome, data: { kind: 2 } };
+    return [
+      { ...failure, ...request, event_type: "trace", duration_ms: 5 },
+      ...times(at % 3, (logger) => ({ ...failure, event_type: "log", log_logger: `${logger}` })),
+    ];
+  });
+  await call("places", "native", events.flat());
+  const { count, places, occurrences } = await call("places", `errors/${(await groups("places"))[0].fingerprint}`);
+  assert.deepEqual(
+    [count, ...places.map(({ value, share }) => `${value} ${share}`)],
+    [4, "Firefox 0.75", "Chrome 0.25", "/cart 1", "1 1"],
+  );
+  assert.deepEqual(new Set(occurrences.map((one) => one.os_name)), new Set(["Windows"]));
 });
 
 test("the errors of a process stay apart, and each counts at its own time", async () => {

@@ -215,6 +215,11 @@ mod long {
     }
 
     #[test]
+    fn bugs_engines() {
+        run("bugs-engines");
+    }
+
+    #[test]
     fn engines() {
         run("engines");
     }

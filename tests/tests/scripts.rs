@@ -57,6 +57,24 @@ fn bugs_upgrade() {
 }
 
 #[test]
+fn bugs_alerts_upgrade() {
+    let dir = tempfile::tempdir().expect("a folder");
+    for commit in ["7679caa", "0866123"] {
+        let released = watershed_tests::released::binary(commit, dir.path().join(commit));
+        run_suite(
+            "bugs-alerts-upgrade",
+            false,
+            &[("RELEASED_BINARY", &released)],
+        );
+    }
+}
+
+#[test]
+fn bugs_values() {
+    run("bugs-values");
+}
+
+#[test]
 fn drills_replay() {
     run("drills-replay");
 }

@@ -8,7 +8,7 @@ import { newBrowser, stopEngines } from "./engines.mjs";
 import { eventually, listen, startServer } from "./server.mjs";
 
 export const RRWEB = '<script src="/rrweb.min.js"></script>';
-const SCRIPTS = {
+export const SCRIPTS = {
   "/rrweb.min.js": packaged("rrweb/umd/rrweb.min.js"),
   "/vitals.js": packaged("web-vitals/dist/web-vitals.iife.js"),
   "/app.js": "function addToList() { window.list.push(1) }\nasync function loadStock() { await fetch('/api/reset') }",

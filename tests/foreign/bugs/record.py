@@ -20,10 +20,16 @@ HERE = Path(__file__).resolve().parent
 BUGS_PER_LANGUAGE = 12
 VALUES = {1: {"ID": "1042", "NAME": "Brien"}, 2: {"ID": "78315", "NAME": "Sullivan"}}
 # Go is deployed without its sources, as usual.
-COMPILE = {"go": "go build -mod=mod -o shop . && rm -r main.go store", "java": "javac -g -proc:none -d . *.java"}
+COMPILE = {
+    "go": "go build -mod=mod -o shop . && rm -r main.go store",
+    "java": "javac -g -proc:none -d . *.java",
+    "installed": "python3 -m venv env && env/bin/pip install --disable-pip-version-check -q . && rm -r depot",
+}
 RUN = {
     "python": [sys.executable, "main.py"],
     "node": ["node", "main.mjs"],
+    "installed": ["env/bin/depot"],
+    "messages": ["node", "main.mjs"],
     "browser": ["node", "drive.mjs"],
     "go": ["./shop"],
     "java": ["java", "com.example.shop.Main"],
@@ -82,14 +88,14 @@ def deploy(language, build, folder):
         change(source)
     if language in COMPILE:
         subprocess.run(COMPILE[language], shell=True, cwd=folder, check=True)
-    if language in ("node", "browser"):
+    if language in ("node", "messages", "browser"):
         (folder / "node_modules").symlink_to(os.environ["NODE_MODULES"])
     if language == "browser":
         (folder / "public").mkdir()
         command = "cargo run -q -p watershed-sources --example transform -- /snippet.js"
         (folder / "public/snippet.js").write_bytes(subprocess.check_output(command.split(), cwd=HERE))
-        for name in ("sentry.mjs", "otlp.mjs"):
-            shutil.copy(HERE / "node" / name, folder)
+    for name in ("sentry.mjs", "otlp.mjs") if language in ("messages", "browser") else ():
+        shutil.copy(HERE / "node" / name, folder)
 
 
 def run(language, build, sdk, folder):
