@@ -138,6 +138,8 @@ impl WorkAhead {
             let records = self.records.entry(tenant.clone()).or_default().clone();
             let (round, mut engine) = (Preparation { records, end_us }, self.engine.clone());
             engine.preparation = Some(round.clone());
+            // The reports do the same. A time in microseconds has the form of a fingerprint.
+            engine = engine.with_current_fingerprints();
             for sql in statements {
                 let rows = engine.sql(tenant, sql, None);
                 errors.extend(
