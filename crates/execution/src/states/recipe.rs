@@ -24,6 +24,7 @@ use datafusion_proto::physical_plan::DefaultPhysicalProtoConverter;
 use datafusion_proto::physical_plan::to_proto::{
     serialize_physical_aggr_expr, serialize_physical_expr,
 };
+use datafusion_proto::protobuf::physical_expr_node::ExprType;
 use prost::Message as _;
 use watershed_lake::Pinned;
 use watershed_schema::{Column, TenantId};
@@ -171,11 +172,20 @@ impl Recipe {
         let mut calls = Vec::new();
         for (call, filter) in self.calls.iter().zip(&self.filters) {
             let operands = call.all_expressions();
-            of_all(&[operands.args, operands.order_by_exprs].concat())?;
+            let operands = of_all(&[operands.args, operands.order_by_exprs].concat())?;
             let converter = DefaultPhysicalProtoConverter {};
-            let encoded = serialize_physical_aggr_expr(Arc::clone(call), &codec, &converter)?;
+            let mut encoded = serialize_physical_aggr_expr(Arc::clone(call), &codec, &converter)?;
+            // These have the aliases.
+            if let Some(ExprType::AggregateExpr(call)) = &mut encoded.expr_type {
+                (call.expr, call.human_display) = Default::default();
+            }
             let filter = of_all(filter.as_slice())?;
-            calls.push((encoded.encode_to_vec(), call.is_reversed(), filter));
+            calls.push((
+                encoded.encode_to_vec(),
+                operands,
+                call.is_reversed(),
+                filter,
+            ));
         }
         let scan = (of_all(&self.conditions)?, of_columns(&self.projection)?);
         let groups = of_all(&self.groups.input_exprs())?;
