@@ -107,10 +107,8 @@ def facets(client: Client, search: str = "") -> Any:
     return client.post("facets", fields=FACETS, filters=[condition(search)], bucket_ms=STEP_S * 1000)
 
 
-def counts(client: Client, key: str, where: str) -> Any:
-    return client.sql(f"""SELECT part / {STEP_S // 300} * {STEP_S * 1000} AS time, key, sum(n) AS events FROM (
-        SELECT CAST(timestamp AS BIGINT) / 300000000 AS part, {key} AS key, count(*) AS n FROM events
-        WHERE $range AND {where} AND true GROUP BY 1, 2) GROUP BY 1, 2""")
+def counts(client: Client, by: str, search: str = "") -> Any:
+    return client.get("histogram", by=by, q=search, bucket_ms=str(STEP_S * 1000))
 
 
 def traces(client: Client, search: str = "", sort: str = "newest") -> Any:
@@ -224,19 +222,18 @@ def summaries() -> Iterator[Case]:
     yield Case("errors", "summary", lambda c: c.get("errors"), "LockError", ch_errors("true"))
     yield Case("errors_with_persons", "summary", lambda c: c.get("errors", persons="true"), "LockError")
     yield Case("error_group", "summary", error_group, "1.4.2")
-    level = "CASE WHEN log_level IN ('fatal','error','warn','info','debug','trace','other') THEN log_level ELSE 'other' END"
-    lines = partial(counts, key=level, where="is_log")
+    lines = partial(counts, by="level", search="is_log:true")
     yield Case("log_volume", "summary", lines, "info", ch_facets("event_type = 'log'", ["log_level"]))
     fields = ["log_level", "service_name", "resource_ns", "host_name"]
     yield Case("log_facets", "summary", lambda c: c.post("facets", fields=fields, filters=["is_log AND true"]), "svc")
-    cells = partial(counts, key=BAND, where="duration_ms IS NOT NULL")
+    cells = partial(counts, by="duration")
     yield Case("heat_map", "summary", cells, "key", ch_facets("event_type = 'trace'", [BAND]))
     names = partial(Client.post, path="facets", fields=["event_name"], filters=["is_product_event"], limit=400)
+    yield Case("patterns", "summary", lambda c: c.get("logs/patterns", **c.options(sample="true")), "cache miss")
     yield Case("product_events", "summary", names, "Purchase", ch_facets("event_type IN ('page', 'track')", ["event_name"]))
 
 
 def samples(from_s: int) -> Iterator[Case]:
-    yield Case("patterns", "sample", lambda c: c.get("logs/patterns", **c.options(sample="true")), "cache miss")
     yield Case("map", "sample", lambda c: c.get("services/map"), "svc")
     yield Case("fields", "sample", lambda c: c.get("fields"), "app.org")
     # This endpoint has no range: it reads what is left of the day in the last 24 hours.

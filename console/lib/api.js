@@ -118,6 +118,9 @@ export const sql = (statement, signal) => json("sql", { body: { sql: statement }
 /** @param {object} body @param {AbortSignal} [signal] @returns {Promise<{ total: number, facets: Facet[], histogram: Row[] }>} */
 export const facets = (body, signal) => json("facets", { body, signal });
 
+/** The number of `events` by the `time_ms` of their bucket and a `key`. @param {Record<string, string>} query @param {AbortSignal} signal @returns {Promise<Row[]>} */
+export const histogram = (query, signal) => json(`histogram?${new URLSearchParams(query)}`, { signal });
+
 /** @type {{ columns: Column[], functions: string[] }} */
 let schema;
 

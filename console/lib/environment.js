@@ -1,4 +1,4 @@
-/** @file Limits requests to the environment in the URL. Without one they stay unchanged, as the server has prepared them. */
+/** @file Limits requests to the environment in the URL. */
 import { term } from "./conditions.js";
 import { outerTerms, searchSql } from "./search.js";
 import { param } from "./url.js";
@@ -23,7 +23,7 @@ export function pathInEnvironment(path) {
   const [name, text] = path.split("?");
   const query = new URLSearchParams(text);
   if (/^(services(\/map|\/health)?|search\/traces)$/.test(name)) query.set("environment", param("environment"));
-  else if (/^(errors(\/\w+)?|logs\/patterns|outliers|web-vitals|persons)$/.test(name) && !query.has("who"))
+  else if (/^(errors(\/\w+)?|histogram|logs\/patterns|outliers|web-vitals|persons)$/.test(name) && !query.has("who"))
     query.set("q", inEnvironment(query.get("q") ?? ""));
   else return path;
   return `${name}?${query}`;

@@ -76,18 +76,6 @@ export function stepOf({ from, to }, count) {
   return STEPS.find((step) => step >= least) ?? Math.ceil(least / DAY) * DAY;
 }
 
-/**
- * SQL for the number of `events` by the `time` of their step and by a `key`. Up to 15 days are first counted by five
- * minutes, which the server has prepared.
- * @param {Range} range @param {number} step @param {string} key @param {string} condition
- */
-export function countsSql(range, step, key, condition) {
-  const part = step % 300_000 === 0 && range.to - range.from <= 15 * DAY ? 300_000 : step;
-  return `SELECT part / ${step / part} * ${step} AS time, key, sum(n) AS events FROM (
-    SELECT CAST(timestamp AS BIGINT) / ${part * 1000} AS part, ${key} AS key, count(*) AS n FROM events
-    WHERE ${rangeSql(range)} AND ${condition} GROUP BY 1, 2) GROUP BY 1, 2`;
-}
-
 export const showsUtc = () => onDevice.get("zone") === "utc";
 
 /** Offset from UTC of the zone that times are shown in. @param {number} time */

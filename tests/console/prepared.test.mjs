@@ -1,7 +1,6 @@
 /** @file The summaries that the console requests have their states before the first visit. */
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { countsSql } from "../../console/lib/time.js";
 import { startBrowser, visit } from "./support/browser.mjs";
 import { DEADLINE_MS, eventually, killServers, startCluster, startServer, temporaryFolder } from "./support/server.mjs";
 
@@ -12,7 +11,7 @@ const HOUR = 3_600_000;
 const START = Math.floor(Date.now() / HOUR - 4) * HOUR;
 const SLICE_ROWS = 256;
 const FILES = { flush_interval: "1s", "lake.partition_max": "hour", "lake.slice_rows": SLICE_ROWS };
-const AHEAD = { ...FILES, "lake.compaction": "false", "lake.prepared_events": 100, "lake.state_interval": "1s" };
+const AHEAD = { ...FILES, "lake.compaction": "false", "lake.prepared_events": 100, "lake.state_interval": "1h" };
 const VIEWS = ["overview", "explore", "explore:activity", "logs", "services", "errors", "compare", "analytics"];
 const iso = (/** @type {number} */ time) => new Date(time).toISOString();
 after(killServers);
@@ -60,6 +59,8 @@ async function prepare(nodes, all) {
   }
   await nodes[0].cli("lake", "maintain");
   const now = Date.now() / 1000;
+  // Maintenance ends with a round of the node's work ahead.
+  for (const node of nodes) await node.cli("lake", "maintain");
   const preparedAt = async () => Math.min(...(await metric(nodes, "views_prepared_timestamp_seconds")));
   await eventually(async () => assert((await preparedAt()) > now), 3 * DEADLINE_MS);
 }
@@ -90,7 +91,8 @@ const sent = [];
 page.on("request", (request) => {
   const { pathname, search } = new URL(request.url());
   const body = request.postDataJSON() ?? undefined;
-  const isReport = /^\/v1\/(facets|services|errors|web-vitals)$/.test(pathname) && !search.includes("persons=true");
+  const isReport =
+    /^\/v1\/(facets|histogram|services|errors|web-vitals)$/.test(pathname) && !search.includes("persons=true");
   if (isReport || /count\(\*\)/.test(body?.sql)) sent.push({ path: pathname + search, body });
 });
 
@@ -112,6 +114,12 @@ const ofCut = await requestsOf({ from: iso(START + 0.37 * HOUR), to: iso(START +
 await visit(page, plain, "services", { last: "1d", id: "service-1", environment: "test" });
 await visit(page, plain, "vitals", { last: "1d" });
 ofDay.push(...sent.splice(0));
+// Errors has no summary for an environment.
+const ofEnvironment = (await requestsOf({ last: "1d", environment: "test" })).filter(
+  ({ path }) => !/errors/.test(path),
+);
+await visit(page, plain, "vitals", { last: "1d", environment: "test" });
+ofEnvironment.push(...sent.splice(0));
 assert.match(JSON.stringify(ofDay), /service=service-1.*http_route/);
 await close();
 
@@ -119,7 +127,7 @@ await close();
 async function assertPrepared(nodes, requests) {
   for (const request of requests) {
     const [expected, { result, rows }] = await Promise.all([measure([plain], request), measure(nodes, request)]);
-    assert.equal(rows, 0, `crates/reports/src/prepared.rs lacks ${JSON.stringify(request)}`);
+    assert.equal(rows, 0, `crates/reports/src/summaries.rs lacks ${JSON.stringify(request)}`);
     assert.deepEqual(result, expected.result);
   }
 }
@@ -130,6 +138,39 @@ test("the first visit after a restart decodes no settled file, for each usual ra
   await assertPrepared([small], [...ofDay, ...ofOthers]);
 });
 
+test("so does one with an environment", async () => {
+  await assertPrepared([small], ofEnvironment);
+});
+
+test("so do the charts and tables of the dashboards Services and Web vitals", async () => {
+  const to = iso(START + 5 * HOUR);
+  for (const name of ["services", "web-vitals"]) {
+    const all = (await small.json(`/v1/dashboards/${name}`)).panels.filter(({ display }) => display !== "events");
+    for (const [hours, search, service] of [
+      [6, "", ""],
+      [24, " env:test", "service-1"],
+      [14 * 24, " env:live", ""],
+    ]) {
+      const panels = all.map((one) => ({ ...one, query: { ...one.query, search: one.query.search + search } }));
+      const body = { panels, variables: { service, page: "" }, from: iso(Date.parse(to) - hours * HOUR - 1), to };
+      const read = async (node, more = "") => {
+        const own = panels.map((one) => ({ ...one, query: { ...one.query, search: one.query.search + more } }));
+        const lines = (await (await node.request("/v1/panels", { ...body, panels: own })).text()).trim().split("\n");
+        const results = lines.map((line) => JSON.parse(line)).sort((a, b) => a.index - b.index);
+        return results.map(
+          ({ data, error }) =>
+            error ?? data.series.map(({ labels, points }) => JSON.stringify([labels, points.toSorted()])).sort(),
+        );
+      };
+      const before = await decoded([small]);
+      const found = await read(small);
+      assert.equal((await decoded([small])) - before, 0, `${name}, ${hours} hours`);
+      assert.deepEqual(found, await read(plain, " id:*"));
+      assert(found.every(Array.isArray) && found[0].length > 0, JSON.stringify(found));
+    }
+  }
+});
+
 test("shared steps add up to those of a request", async () => {
   // It cuts another slice than the next test, which needs a first visit.
   const range = { from: START + 1.37 * HOUR, to: START + 300 * HOUR };
@@ -137,7 +178,7 @@ test("shared steps add up to those of a request", async () => {
   const path = `/v1/services?from=${iso(range.from)}&to=${iso(range.to)}`;
   assert.deepEqual(await small.json(path), await small.json(`${path}&q=duration_ms:*`));
   const counts = (/** @type {number} */ to) =>
-    small.sql(`${countsSql({ ...range, to }, HOUR, "event_type", "true")} ORDER BY 1, 2`);
+    small.json(`/v1/histogram?by=level&bucket_ms=${HOUR}&from=${iso(range.from)}&to=${iso(to)}`);
   assert.deepEqual(await counts(range.to), await counts(range.to + 300 * HOUR));
 });
 

@@ -1,12 +1,11 @@
 /** @file Outliers: finds what sets the events in a region of the latency heat map apart from the others. */
 
-import { BANDS_PER_DECADE, bandStart, heatmap } from "../../charts/heatmap.js";
-import { json, sql } from "../../lib/api.js";
+import { bandStart, heatmap } from "../../charts/heatmap.js";
+import { histogram, json } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
-import { inEnvironment } from "../../lib/environment.js";
 import { BLUE, count, PALETTE, percent, plural } from "../../lib/format.js";
-import { allOf, searchSql } from "../../lib/search.js";
-import { bounds, countsSql, currentRange, iso, rangeKey, rangeParams, stepOf } from "../../lib/time.js";
+import { allOf } from "../../lib/search.js";
+import { bounds, currentRange, iso, rangeKey, rangeParams, stepOf } from "../../lib/time.js";
 import { link, navigate, param, setParams, watch } from "../../lib/url.js";
 import { growing } from "../../lib/work.js";
 import { searchBox } from "../../ui/controls.js";
@@ -19,7 +18,6 @@ import { region } from "../../ui/region.js";
 /** @import { Cell, Selection } from "../../charts/heatmap.js" */
 
 const SELECTED = PALETTE[2];
-const BAND_SQL = `CAST(floor(log10(least(greatest(duration_ms, 0.001), 1e9)) * ${BANDS_PER_DECADE}) AS BIGINT)`;
 
 /** @type {import("../../main.js").View} */
 export default function compare(page, signal) {
@@ -29,11 +27,13 @@ export default function compare(page, signal) {
     content.load([param("q"), rangeKey()], async (loading, show) => {
       const range = currentRange();
       const step = stepOf(range, 100);
-      const condition = `duration_ms IS NOT NULL AND ${searchSql(inEnvironment(param("q")))}`;
       /** @param {typeof range} part @param {AbortSignal} reading */
       async function read(part, reading) {
-        const statement = `SELECT time, key AS band, events FROM (${countsSql(part, step, BAND_SQL, condition)})`;
-        return /** @type {Cell[]} */ (await sql(statement, reading));
+        const cells = await histogram(
+          { q: param("q"), by: "duration", bucket_ms: `${step}`, ...bounds(part) },
+          reading,
+        );
+        return cells.map(({ time_ms, key, events }) => ({ time: time_ms, band: Number(key), events }));
       }
       const draw = (/** @type {Cell[]} */ cells) => heatmap({ cells, range, step, selection, onSelect: select });
       const cells = await growing(range, loading, read, (some, note) =>

@@ -1,12 +1,12 @@
 /** @file Log messages by template. */
 
 import { json } from "../../lib/api.js";
-import { BLUE, count, percent, plural, RED } from "../../lib/format.js";
+import { BLUE, count, plural, RED } from "../../lib/format.js";
 import { bounds, currentRange } from "../../lib/time.js";
 import { param } from "../../lib/url.js";
 import { toggleButton } from "../../ui/controls.js";
 import { nothing } from "../../ui/nothing.js";
-import { heading, levelLabel, muted, swatch } from "../../ui/parts.js";
+import { heading, levelLabel, swatch } from "../../ui/parts.js";
 import { table } from "../../ui/table.js";
 import { trend } from "../../ui/trend.js";
 import { leftOut } from "../../ui/unseen.js";
@@ -18,11 +18,11 @@ import { template } from "./template.js";
 export async function patterns(signal) {
   const query = new URLSearchParams({
     q: param("q"),
-    sample: `${!param("exact")}`,
+    sample: "true",
     ...bounds(currentRange()),
   });
-  /** @type {{ patterns: Row[], is_truncated: boolean, share: number }} */
-  const { patterns, is_truncated, share } = await json(`logs/patterns?${query}`, { signal });
+  /** @type {{ patterns: Row[], is_truncated: boolean }} */
+  const { patterns, is_truncated } = await json(`logs/patterns?${query}`, { signal });
   if (patterns.length === 0) return nothing("log lines", "is_log:true", signal);
   const fresh = patterns.filter(({ is_new }) => is_new);
   const lines = patterns.reduce((sum, pattern) => sum + pattern.count, 0);
@@ -31,8 +31,6 @@ export async function patterns(signal) {
     heading(
       `${plural(patterns.length, "pattern")} in ${plural(lines, "line")}`,
       is_truncated && leftOut("Rarer patterns"),
-      share < 1 && muted(`From ${percent(share)} of the lines`),
-      (share < 1 || param("exact")) && toggleButton("exact", "Read all lines", signal),
       toggleButton("new", `Only new (${count(fresh.length)})`, signal),
     ),
     table(param("new") ? fresh : patterns, [

@@ -29,7 +29,7 @@ export default function logs(page, signal) {
   );
   if (param("tab") === "patterns") {
     page.append(bar, h("div", "split", content, detailsPanel(signal)));
-    return () => content.load([param("q"), param("new"), param("exact"), rangeKey()], patterns);
+    return () => content.load([param("q"), param("new"), rangeKey()], patterns);
   }
 
   const { summary, aside, showFacets, update, onArrival } = counts(

@@ -1,9 +1,9 @@
 /** @file The number of log lines over time, by level. */
 import { columnsOf } from "../../charts/time/columns.js";
-import { sql } from "../../lib/api.js";
+import { histogram } from "../../lib/api.js";
 import { BLUE, GREY, RED } from "../../lib/format.js";
-import { countsSql } from "../../lib/time.js";
-import { linesPanel, linesSql } from "./lines.js";
+import { bounds } from "../../lib/time.js";
+import { linesPanel } from "./lines.js";
 
 /** From the bottom of a bar. Lines with another level or none are `other`. */
 const COLORS = {
@@ -18,13 +18,12 @@ const COLORS = {
 
 /** @param {import("../../lib/time.js").Range} range @param {number} step @param {AbortSignal} signal */
 export async function byLevel(range, step, signal) {
-  const known = Object.keys(COLORS).map((level) => `'${level}'`);
-  const level = `CASE WHEN log_level IN (${known}) THEN log_level ELSE 'other' END`;
-  const rows = await sql(countsSql(range, step, level, linesSql()), signal);
+  const q = linesPanel().query.search;
+  const rows = await histogram({ q, by: "level", bucket_ms: `${step}`, ...bounds(range) }, signal);
   const all = Object.entries(COLORS).map(([name, color]) => ({
     name,
     color,
-    points: new Map(rows.filter(({ key }) => key === name).map(({ time, events }) => [time, events])),
+    points: new Map(rows.filter(({ key }) => key === name).map(({ time_ms, events }) => [time_ms, events])),
   }));
   const found = all.filter(({ points }) => points.size > 0);
   return { ...columnsOf(found, step), label: "Log lines over time", kind: /** @type {const} */ ("stacked") };

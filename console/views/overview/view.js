@@ -6,12 +6,12 @@ import { facets, json, sql } from "../../lib/api.js";
 import { ACTIVITY_SQL } from "../../lib/conditions.js";
 import { h } from "../../lib/dom.js";
 import { inEnvironmentSql } from "../../lib/environment.js";
-import { count, dateTime, percent, plural, RED } from "../../lib/format.js";
+import { count, dateTime, plural, RED } from "../../lib/format.js";
 import { bounds, currentRange, DAY, parseTime, rangeKey, rangeParams, setRange, stepOf } from "../../lib/time.js";
 import { link, navigate, param } from "../../lib/url.js";
 import { keepActions } from "../../ui/keep.js";
 import { notInEnvironment } from "../../ui/nothing.js";
-import { empty, heading, levelLabel, muted, stats, toolbar } from "../../ui/parts.js";
+import { empty, heading, levelLabel, stats, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
 import { table } from "../../ui/table.js";
@@ -181,15 +181,14 @@ async function errors(signal) {
 
 /** @param {AbortSignal} signal */
 async function logs(signal) {
-  /** @type {{ patterns: Row[], share: number, is_truncated: boolean }} */
-  const { patterns, share, is_truncated } = await load("logs/patterns", signal, { sample: "true" });
+  /** @type {{ patterns: Row[], is_truncated: boolean }} */
+  const { patterns, is_truncated } = await load("logs/patterns", signal, { sample: "true" });
   const weight = (/** @type {Row} */ { level, is_new }) =>
     2 * ["warn", "error", "fatal"].indexOf(level) + Number(is_new);
   return (
     patterns.length > 0 && [
       heading(
         "Log patterns, severe ones first",
-        share < 1 && muted(`From ${percent(share)} of the lines`),
         is_truncated && leftOut("Rarer patterns"),
         more(allOf(patterns, is_truncated), link("logs", { tab: "patterns" })),
       ),

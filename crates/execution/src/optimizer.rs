@@ -1,6 +1,7 @@
 //! Rules and operators that make a plan faster and keep its result.
 
 pub mod distinct;
+pub mod fence;
 pub mod into_scans;
 pub mod operands;
 mod row_hashes;

@@ -1,5 +1,5 @@
-//! Computes the states of new files within a share of one core: for the aggregates that are in use,
-//! and for the built-in views.
+//! Computes the states of new files: for the aggregates that are in use within a share of one core,
+//! and for the summaries with a whole one while no client needs it.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -22,6 +22,8 @@ use crate::{Engine, ErrorKind, QueryError, session};
 const DEADLINE: Duration = Duration::from_secs(10);
 /// Each piece of work is followed by a pause of this many times its duration, at most two intervals.
 const PAUSE_FACTOR: u32 = 9;
+/// A pause can end after each such time.
+const IDLE_CHECK: Duration = Duration::from_secs(1);
 /// An aggregate that was used within this many intervals is left to its user.
 const IDLE_INTERVALS: u32 = 3;
 /// An older file starts no work for the built-in views.
@@ -42,6 +44,8 @@ pub struct Settled {
 #[derive(Debug)]
 pub struct WorkAhead {
     engine: Engine,
+    /// The engine of the clients' queries.
+    clients: Engine,
     interval: Duration,
     records: HashMap<TenantId, Records>,
 }
@@ -51,12 +55,20 @@ impl WorkAhead {
     #[must_use]
     pub fn new(engine: &Engine, interval: Duration) -> Self {
         // It takes no slot from the queries of clients.
+        let clients = engine.clone();
         let engine = engine.clone().with_concurrency(1).with_deadline(DEADLINE);
         Self {
             engine: engine.with_spill_deadline(DEADLINE),
+            clients,
             interval,
             records: HashMap::new(),
         }
+    }
+
+    /// Whether no query of a client is running.
+    #[must_use]
+    pub fn is_idle(&self) -> bool {
+        self.clients.slots.available_permits() == self.clients.concurrency
     }
 
     /// A round for the aggregates that are in use.
@@ -71,7 +83,7 @@ impl WorkAhead {
             let work = async move { engine.compute_ahead(&one).await };
             let task = self.engine.spawn(Purpose::Query, DEADLINE, work);
             // Its next request meets the same error.
-            if let Err(error) = self.paced(Box::pin(task.result())).await {
+            if let Err(error) = self.paced(Box::pin(task.result()), false).await {
                 tracing::debug!(%error, "states were not computed ahead");
             }
         }
@@ -143,7 +155,7 @@ impl WorkAhead {
             for sql in statements {
                 let rows = engine.sql(tenant, sql, None);
                 errors.extend(
-                    self.paced(Box::pin(async { rows.await.map(drop) }))
+                    self.paced(Box::pin(async { rows.await.map(drop) }), true)
                         .await
                         .err(),
                 );
@@ -152,7 +164,7 @@ impl WorkAhead {
                 let round = round.clone();
                 Box::pin(async move { reader.prepare(&round).await })
             });
-            errors.extend(self.paced(indexes).await.err());
+            errors.extend(self.paced(indexes, true).await.err());
         }
         let is_done = errors.is_empty();
         let failure = errors
@@ -161,13 +173,23 @@ impl WorkAhead {
         failure.map_or(Ok(is_done), Err)
     }
 
+    /// Work that `catches_up` pauses only while a client's query is running.
     async fn paced(
         &self,
         work: BoxFuture<'static, Result<(), QueryError>>,
+        catches_up: bool,
     ) -> Result<(), QueryError> {
         let start = Instant::now();
         let result = work.await;
-        sleep((start.elapsed() * PAUSE_FACTOR).min(self.interval.saturating_mul(2))).await;
+        let pause = (start.elapsed() * PAUSE_FACTOR).min(self.interval.saturating_mul(2));
+        let end = Instant::now() + pause;
+        while Instant::now() < end && !(catches_up && self.is_idle()) {
+            sleep(
+                end.saturating_duration_since(Instant::now())
+                    .min(IDLE_CHECK),
+            )
+            .await;
+        }
         result
     }
 }

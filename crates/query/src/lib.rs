@@ -59,6 +59,7 @@ pub use live::{LiveLimits, LiveQuery, Windows};
 pub use lookup::Lookup;
 pub use nodes::{Connection, DistributionCounts, DistributionSettings, Duplex, Errand, Nodes};
 pub use optimization::{Optimization, UnknownOptimization};
+pub use optimizer::fence::SUMMARY;
 pub use progress::Progress;
 pub use runtime::disk::{SpillSettings, SpillUsage};
 pub use runtime::threads::{Threads, request_threads, set_query_niceness};

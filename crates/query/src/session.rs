@@ -13,6 +13,7 @@ use datafusion::execution::memory_pool::{MemoryLimit, MemoryPool as _};
 use datafusion::execution::runtime_env::RuntimeEnvBuilder;
 use datafusion::prelude::{SessionConfig, SessionContext};
 
+use crate::optimizer::fence;
 use crate::runtime::pool::QueryPool;
 use crate::runtime::{BATCH_ROWS_MAX, Scope};
 use crate::semantics::instants::MarkInstants;
@@ -73,6 +74,7 @@ pub(crate) fn limited(memory_bytes: usize, partitions: usize) -> Result<SessionS
 fn finish(state: SessionStateBuilder) -> Result<SessionContext> {
     let state = state
         .with_relation_planners(vec![Arc::new(ForgetWrongKeys::default())])
+        .with_query_planner(Arc::new(fence::Planner))
         .with_analyzer_rules(analyzer::rules())
         .with_optimizer_rules(rules::logical()?);
     let session = functions::session(state);

@@ -57,7 +57,7 @@ impl Reader {
         let (sample, of_points) = self.for_sums(&points).await?;
         let metrics = sample.select(metrics).await?.into_iter();
         Ok(LargestResponse {
-            share: of_events.min(of_points).min(patterns.share),
+            share: of_events.min(of_points),
             attributes: first(attributes),
             patterns: first(patterns.sizes()),
             metrics: metrics.map(|sum| metric(sum, of_points)).collect(),

@@ -4,11 +4,12 @@
 //! time. Overlapping windows share those parts, so the past of a rule is one scan.
 
 use watershed_panels::{Labels, Measure};
-use watershed_query::{Frame, QueryError, search_condition, search_field, search_terms};
-use watershed_traces::BIN_SQL;
+use watershed_query::{Frame, QueryError, search_field, search_terms};
 
 use crate::errors::sql::{self as errors, Packing};
-use crate::services::REQUESTS;
+use crate::selection::MICROS;
+pub use crate::summaries::grouping;
+use crate::summaries::{self, LATENCY, RANGE_US_MIN, REQUESTS, VERSIONS, Wanted};
 use crate::vitals;
 
 /// The most rows of [`releases`].
@@ -33,13 +34,15 @@ pub fn common_divisor(a: i64, b: i64) -> i64 {
     if b == 0 { a } else { common_divisor(b, a % b) }
 }
 
-/// The columns `time` unless the times are whole, then the fields `by`, and `value`.
+/// The columns `time` unless the times are whole, then the fields `by`, and `value`. Without `may_read`, it reads
+/// no summary.
 pub fn statement(
     measure: Measure,
     search: &str,
     by: &[String],
     frame: &Frame,
     times: Times,
+    may_read: bool,
 ) -> Result<String, QueryError> {
     let (from_ms, to_ms, step_ms) = (frame.from_us / 1000, frame.to_us / 1000, frame.step_ms);
     let (start_us, width_ms) = match times {
@@ -54,7 +57,7 @@ pub fn statement(
         .iter()
         .map(|name| search_field(name))
         .collect::<Result<Vec<_>, _>>()?;
-    let parts = parts(measure, search, frame, &keys, bucket)?;
+    let parts = parts(measure, search, frame, &keys, bucket, (times, may_read))?;
     let (rows, time, covered_ms) = match times {
         Times::Whole => (
             format!("({parts})"),
@@ -79,8 +82,7 @@ pub fn statement(
             window_ms.to_string(),
         ),
     };
-    let percentile =
-        |percent: u8| format!("_bins_percentile({percent}, weight, spans, shortest, longest)");
+    let percentile = |percent: u8| format!("_percentile_of({percent}, durations)");
     let value = match measure {
         Measure::Requests => "coalesce(sum(weight), 0)".to_owned(),
         Measure::RequestRate => format!("coalesce(sum(weight), 0) * 60000 / {covered_ms}"),
@@ -105,17 +107,6 @@ pub fn statement(
     ))
 }
 
-/// `GROUP BY` for the first columns.
-#[must_use]
-pub fn grouping(count: usize) -> String {
-    let numbers = Vec::from_iter((1..=count).map(|number| number.to_string()));
-    if count == 0 {
-        String::new()
-    } else {
-        format!(" GROUP BY {}", numbers.join(", "))
-    }
-}
-
 /// The columns `bucket`, `key0` and on, and those that the value is made of.
 fn parts(
     measure: Measure,
@@ -123,6 +114,7 @@ fn parts(
     frame: &Frame,
     keys: &[String],
     bucket: impl Fn(&str) -> String,
+    (times, may_read): (Times, bool),
 ) -> Result<String, QueryError> {
     let variables = &frame.variables;
     if measure == Measure::Exceptions {
@@ -146,21 +138,63 @@ fn parts(
         .iter()
         .enumerate()
         .map(|(at, key)| format!(", {key} AS key{at}"));
-    let columns = bucket(&frame.micros_sql()) + " AS bucket" + &String::from_iter(named);
-    let search = format!("({})", search_condition(search, variables)?);
-    if let Some(name) = measure.vital() {
-        return Ok(vitals::finals(&columns, &[name], "true", &search));
-    }
-    let sums = match measure.is_latency() {
-        true => format!(
-            "{BIN_SQL} AS bin, count(*) AS spans, min(duration_ms) AS shortest, max(duration_ms) AS longest"
-        ),
-        false => "sum(CASE WHEN is_error THEN sample_weight ELSE 0 END) AS failed".to_owned(),
+    let named = String::from_iter(named);
+    // Without a summary, the time is that at which a rule sees an event.
+    let columns = |micros: &str| {
+        let own = frame.micros_sql();
+        format!(
+            "{} AS bucket{named}",
+            bucket(if micros == MICROS { &own } else { micros })
+        )
     };
-    Ok(format!(
-        "SELECT {columns}, {sums}, sum(sample_weight) AS weight FROM events WHERE {REQUESTS} AND {search}{}",
-        grouping(1 + keys.len() + usize::from(measure.is_latency()))
-    ))
+    let mut conditions = summaries::conditions(search, variables)?;
+    if measure.vital().is_none() {
+        conditions.extend([REQUESTS.condition(), "service_name IS NOT NULL".to_owned()]);
+    }
+    let (wanted, is_long) = in_frame(frame, &conditions, keys, times);
+    if let Some(name) = measure.vital() {
+        return Ok(vitals::finals(columns, &[name], &wanted, may_read && is_long).0);
+    }
+    let summary = if measure.is_latency() {
+        LATENCY
+    } else {
+        REQUESTS
+    };
+    let rows = summary.read_or_events(&wanted, may_read && is_long);
+    let columns = columns(&rows.micros);
+    Ok(match rows.is_summary {
+        true if measure.is_latency() => format!("SELECT {columns}, durations FROM {}", rows.from),
+        true => format!("SELECT {columns}, weight, failed FROM {}", rows.from),
+        false => format!(
+            "SELECT {columns}, {} FROM {}{}",
+            summary.aggregates(),
+            rows.from,
+            grouping(1 + keys.len())
+        ),
+    })
+}
+
+/// The events of a statement in a frame, and whether a summary may serve it.
+#[must_use]
+pub fn in_frame<'a>(
+    frame: &Frame,
+    conditions: &'a [String],
+    values: &'a [String],
+    times: Times,
+) -> (Wanted<'a>, bool) {
+    let wanted = Wanted {
+        times: "true",
+        length_us: frame.to_us - frame.from_us,
+        conditions,
+        values,
+        bucket_us: matches!(times, Times::Buckets).then(|| frame.step_ms.saturating_mul(1_000)),
+    };
+    let has_own_times = match times {
+        Times::Whole => true,
+        Times::Buckets => frame.lateness_us.is_none() && frame.from_us >= -1,
+        Times::Windows(_) => false,
+    };
+    (wanted, has_own_times && wanted.length_us >= RANGE_US_MIN)
 }
 
 /// SQL for the events of which a measure is made.
@@ -169,7 +203,7 @@ pub fn population(measure: Measure) -> String {
     match measure.vital() {
         Some(name) => format!("vital_name = '{name}'"),
         None if measure == Measure::Exceptions => "error_fingerprint IS NOT NULL".to_owned(),
-        None => REQUESTS.to_owned(),
+        None => crate::services::REQUESTS.to_owned(),
     }
 }
 
@@ -195,9 +229,9 @@ pub fn releases(search: &str, variables: &Labels) -> Result<String, QueryError> 
         "SELECT first AS time, service, version, 1 AS value FROM (
            SELECT left(service_name, 100) AS service, left(service_version, 100) AS version, min(since) AS first,
              row_number() OVER (PARTITION BY left(service_name, 100) ORDER BY min(since)) AS place
-           FROM (SELECT service_name, service_version, min(timestamp) AS since
-             FROM events WHERE service_version IS NOT NULL{} GROUP BY 1, 2) GROUP BY 1, 2)
+           FROM {} WHERE true{} GROUP BY 1, 2)
          WHERE place > 1 ORDER BY 1 DESC LIMIT {MARKS_MAX}",
+        VERSIONS.table("true", None),
         of_services(search, variables)?
     ))
 }

@@ -6,15 +6,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_grouping::Pattern;
+use watershed_panels::Labels;
 use watershed_query::{QueryError, Subset};
 use watershed_schema::conventions::LEVELS;
 use watershed_schema::proto::Largest;
 use watershed_supervision::boxed;
 
 use crate::Reader;
-use crate::draw::scaled;
 use crate::exact::Exact;
-use crate::selection::{Axis, MICROS, Selection, list, time, trend};
+use crate::selection::{Axis, MICROS, Selection, between, list, time, trend};
+use crate::summaries::{self, HOUR, MINUTES_5, PATTERNS, RANGE_US_MIN, Wanted};
 
 /// The templates that are merged; rarer ones are left out.
 const TEMPLATES_MAX: usize = 5_000;
@@ -26,10 +27,8 @@ const RULE_TEMPLATES_MAX: usize = 60;
 /// Longer names of services and levels are cut, and no rule names them.
 const NAME_CHARACTERS_MAX: usize = 512;
 const SEARCH_WORDS_MAX: usize = 16;
-/// With fewer lines in a sample, a pattern may be absent from the previous range by chance.
-const NEW_LINES_MIN: u64 = 10;
-/// These lines have a sample of their own, so that the others do not hide them.
-const IS_SEVERE: &str = "log_level IN ('error', 'fatal')";
+/// The trend of a longer range is made of hours.
+const FINE_US_MAX: i64 = 2 * watershed_schema::DAY_US;
 
 /// The most frequent patterns of a selection.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -40,8 +39,8 @@ pub struct LogPatterns {
     patterns: Vec<LogPattern>,
     /// Whether rare messages were left out. A pattern can then be marked as new although it is not.
     is_truncated: bool,
-    /// The share of the lines that was read. Counts are scaled up from it.
-    pub(crate) share: f64,
+    /// Always 1: all lines are counted.
+    share: f64,
 }
 
 /// The messages that one statement in a program wrote.
@@ -53,7 +52,7 @@ struct LogPattern {
     count: u64,
     /// The lines in the preceding range of the same length.
     previous_count: u64,
-    /// Whether `previous_count` is 0, unless a sample has too few lines to tell.
+    /// Whether `previous_count` is 0.
     is_new: bool,
     /// The highest level.
     level: Option<&'static str>,
@@ -86,21 +85,6 @@ struct Row {
     services: Vec<Option<String>>,
     last_us: i64,
     trend: Vec<u64>,
-    /// Whether a sample has too few of its lines to tell that it is new.
-    #[serde(skip)]
-    is_scarce: bool,
-}
-
-impl Row {
-    fn add(&mut self, other: Self) {
-        self.count += other.count;
-        self.previous_count += other.previous_count;
-        self.levels.extend(other.levels);
-        self.services.extend(other.services);
-        self.last_us = self.last_us.max(other.last_us);
-        self.is_scarce &= other.is_scarce;
-        (self.trend.iter_mut().zip(other.trend)).for_each(|(sum, more)| *sum += more);
-    }
 }
 
 #[derive(Deserialize)]
@@ -125,29 +109,15 @@ impl LogPatterns {
 }
 
 impl Reader {
-    /// Lists the patterns, and compares them with the preceding range of the same length.
+    /// Lists the patterns, and compares them with the preceding range of the same length. Only trends may
+    /// be estimated.
     #[boxed]
     pub async fn log_patterns(
         &self,
         selection: &Selection,
-        may_sample: bool,
+        may_estimate: bool,
     ) -> Result<LogPatterns, QueryError> {
-        let both_ranges = selection.condition(2 * selection.from_us - selection.to_us);
-        let lines = format!("{both_ranges} AND log_template(log_message) IS NOT NULL");
-        let (sample, share) = if may_sample {
-            self.for_sums(&lines).await?
-        } else {
-            (self.clone(), 1.0)
-        };
-        let mut rows = if share < 1.0 {
-            let [severe, others] =
-                ["", " IS NOT TRUE"].map(|test| format!("({IS_SEVERE}){test} AND {lines}"));
-            let (own, own_share) = self.for_sums(&severe).await?;
-            let severe = own.templates(selection, &severe, own_share).await?;
-            merged(severe, sample.templates(selection, &others, share).await?)
-        } else {
-            self.templates(selection, &lines, share).await?
-        };
+        let mut rows: Vec<Row> = self.select(statement(selection, may_estimate)?).await?;
         let has_more = rows.len() > TEMPLATES_MAX;
         rows.truncate(TEMPLATES_MAX);
         let mut patterns = watershed_memory::request::compute(|| {
@@ -163,25 +133,8 @@ impl Reader {
             axis: selection.axis(),
             patterns,
             is_truncated,
-            share,
+            share: 1.0,
         })
-    }
-
-    async fn templates(
-        &self,
-        selection: &Selection,
-        lines: &str,
-        share: f64,
-    ) -> Result<Vec<Row>, QueryError> {
-        let mut rows: Vec<Row> = self.select(statement(selection, lines)).await?;
-        for row in &mut rows {
-            row.is_scarce = share < 1.0 && row.count < NEW_LINES_MIN;
-            for count in row.trend.iter_mut().chain([&mut row.previous_count]) {
-                *count = scaled(*count, share);
-            }
-            row.count = row.trend.iter().sum();
-        }
-        Ok(rows)
     }
 
     /// Replaces each example, which is a template, by its last line.
@@ -217,22 +170,56 @@ impl Reader {
     }
 }
 
-/// One row for each template, in the order of [`statement`].
-fn merged(some: Vec<Row>, others: Vec<Row>) -> Vec<Row> {
-    let mut all = BTreeMap::<String, Row>::new();
-    for mut row in some.into_iter().chain(others) {
-        if let Some(known) = all.remove(&row.template) {
-            row.add(known);
-        }
-        all.insert(row.template.clone(), row);
-    }
-    let mut all = Vec::from_iter(all.into_values());
-    all.sort_by_key(|row| Reverse((row.count, row.previous_count)));
-    all
+/// SQL for the number `n` and the `last_us` of the lines of each template, service, level and bucket.
+fn parts(selection: &Selection, may_estimate: bool) -> Result<String, QueryError> {
+    let (from_us, length_us) = (selection.from_us, selection.to_us - selection.from_us);
+    let mut conditions = summaries::conditions(&selection.search, &Labels::new())?;
+    conditions.push(PATTERNS.condition());
+    let wanted = |times| Wanted {
+        times,
+        length_us,
+        conditions: &conditions,
+        values: &[],
+        bucket_us: Some(if length_us > FINE_US_MAX {
+            HOUR
+        } else {
+            MINUTES_5
+        }),
+    };
+    let (own, previous) = (
+        between(from_us, selection.to_us),
+        between(from_us - length_us, from_us - 1),
+    );
+    let [now, before] = [&own, &previous].map(|times| PATTERNS.read(&wanted(times)));
+    let Some((now, before)) = now
+        .zip(before)
+        .filter(|_| may_estimate && length_us >= RANGE_US_MIN)
+    else {
+        return Ok(format!(
+            "SELECT log_template(log_message) AS template, service_name, log_level, {} AS bucket,
+               count(*) AS n, max({MICROS}) AS last_us FROM {} GROUP BY 1, 2, 3, 4",
+            selection.bucket(MICROS),
+            wanted(&between(from_us - length_us, selection.to_us))
+                .events()
+                .from
+        ));
+    };
+    // The lines of a step that is in two buckets are taken to be evenly spaced.
+    let (first, last) = (selection.bucket("first_us"), selection.bucket("last_us"));
+    let late = format!(
+        "CASE WHEN {first} = {last} THEN n ELSE least(1 + (n - 1) * (last_us - {from_us} - {last} * {}) \
+         / greatest(last_us - first_us, 1), n - 1) END",
+        selection.bucket_us()
+    );
+    Ok(format!(
+        "SELECT template, service_name, log_level, unnest([first, last]) AS bucket, unnest([n - late, late]) AS n, last_us
+         FROM (SELECT key AS template, service_name, log_level, {first} AS first, {last} AS last, n, {late} AS late, last_us FROM {})
+         UNION ALL SELECT key, service_name, log_level, -1, n, last_us FROM {}",
+        now.from, before.from
+    ))
 }
 
-fn statement(selection: &Selection, lines: &str) -> String {
-    let bucket = selection.bucket(MICROS);
+fn statement(selection: &Selection, may_estimate: bool) -> Result<String, QueryError> {
     // One more than a rule takes shows that there are more.
     let names = |column: &str, count_max: usize| {
         format!(
@@ -243,19 +230,16 @@ fn statement(selection: &Selection, lines: &str) -> String {
     };
     let levels = names("lower(log_level)", LEVELS_MAX);
     let services = names("service_name", SERVICES_MAX);
-    format!(
+    Ok(format!(
         "SELECT template, sum(CASE WHEN bucket < 0 THEN 0 ELSE n END) AS count,
            sum(CASE WHEN bucket < 0 THEN n ELSE 0 END) AS previous_count,
            {levels} AS levels, {services} AS services,
            max(last_us) AS last_us, {} AS trend
-         FROM (
-           SELECT log_template(log_message) AS template, service_name, log_level, {bucket} AS bucket,
-             count(*) AS n, max({MICROS}) AS last_us
-           FROM events WHERE {lines} GROUP BY 1, 2, 3, 4)
-         GROUP BY 1 ORDER BY 2 DESC, 3 DESC, 1 LIMIT {}",
+         FROM ({}) GROUP BY 1 ORDER BY 2 DESC, 3 DESC, 1 LIMIT {}",
         trend(),
+        parts(selection, may_estimate)?,
         TEMPLATES_MAX + 1
-    )
+    ))
 }
 
 /// Adds up the templates of a pattern. `None` if all are from the previous range.
@@ -276,7 +260,7 @@ fn summary(pattern: Pattern, rows: &[Row]) -> Option<LogPattern> {
     Some(LogPattern {
         count: members().map(|row| row.count).sum(),
         previous_count,
-        is_new: previous_count == 0 && members().any(|row| !row.is_scarce),
+        is_new: previous_count == 0,
         level: LEVELS.into_iter().rfind(is_used).map(|names| names[0]),
         services: named.take(SERVICES_MAX).cloned().collect(),
         trend: buckets

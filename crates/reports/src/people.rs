@@ -7,7 +7,8 @@ use watershed_schema::sql::literal;
 use watershed_supervision::boxed;
 
 use crate::errors::sql::unnamed;
-use crate::selection::{MICROS, SHARED_US_MAX, Selection, between, list};
+use crate::selection::{MICROS, Selection, between, list};
+use crate::summaries::PREPARED_US;
 use crate::{Reader, whole};
 
 const LISTED_MAX: usize = 100;
@@ -152,7 +153,7 @@ impl Reader {
         let from_us = if who.is_empty() {
             selection.from_us
         } else {
-            selection.to_us - SHARED_US_MAX
+            selection.to_us - PREPARED_US
         };
         let failed = unnamed(
             self.engine.placeholders(),

@@ -15,6 +15,18 @@ pub struct Reader {
     tenant: TenantId,
 }
 
+/// The result of the first, or of the second if the first exceeds the memory.
+pub(crate) async fn or_if_too_large<T, F: Future<Output = Result<T, QueryError>>>(
+    first: F,
+    second: F,
+) -> Result<T, QueryError> {
+    match Box::pin(first).await {
+        Err(busy @ QueryError::Busy { .. }) => Err(busy),
+        Err(error) if error.kind() == ErrorKind::ResourceExhausted => Box::pin(second).await,
+        result => result,
+    }
+}
+
 impl Reader {
     /// A reader within the limits of this engine.
     #[must_use]
@@ -37,13 +49,7 @@ impl Reader {
         packed: String,
         spilling: String,
     ) -> Result<Vec<T>, QueryError> {
-        match self.select(packed).await {
-            Err(busy @ QueryError::Busy { .. }) => Err(busy),
-            Err(error) if error.kind() == ErrorKind::ResourceExhausted => {
-                self.select(spilling).await
-            }
-            rows => rows,
-        }
+        or_if_too_large(self.select(packed), self.select(spilling)).await
     }
 
     /// Runs a statement that limits its result, and reads each row as a struct.

@@ -6,10 +6,6 @@ use serde::Serialize;
 use watershed_schema::sql::literal;
 
 const BUCKETS: i64 = 30;
-/// Ranges of up to this length are counted in common steps, so that they share their states.
-pub(crate) const SHARED_US_MAX: i64 = 15 * watershed_schema::DAY_US;
-/// That step for histograms.
-pub(crate) const SHARED_STEP_US: i64 = 300_000_000;
 /// SQL for the time of an event.
 pub(crate) const MICROS: &str = "CAST(timestamp AS BIGINT)";
 

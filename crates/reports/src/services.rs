@@ -11,16 +11,13 @@ use serde::Serialize;
 use watershed_schema::sql::literal;
 use watershed_traces::{Error, Figures, Scope, Table, Tallies, Tally, time};
 
-use crate::selection::SHARED_US_MAX;
+use crate::selection::MICROS;
+use crate::summaries::{HOUR, OPERATIONS, PREPARED_US, SERVICES, step_sql};
 
 /// The most services or operations of a report.
 pub const GROUPS_MAX: usize = 500;
 /// The spans that the figures of services count.
 pub(crate) const REQUESTS: &str = "is_request AND service_name IS NOT NULL";
-/// The step of six hours, and the one that longer ranges share. Each step has bins of durations, so
-/// a week in the first would be too large.
-pub(crate) const PREPARED_STEPS_US: [i64; 2] = [600_000_000, 3_600_000_000];
-const SERVICE: &str = "service_name, service_namespace, resource_ns";
 const BUCKETS_MAX: i64 = 40;
 const STEPS_S: [i64; 16] = [
     1, 2, 5, 10, 30, 60, 120, 300, 600, 1800, 3600, 10_800, 21_600, 43_200, 86_400, 172_800,
@@ -67,40 +64,28 @@ pub struct Report {
 /// The statement for [`Report::of`]. The groups are operations if the scope names a service.
 #[must_use]
 pub fn sql(scope: &Scope) -> String {
-    in_steps(scope, Steps::of(scope).counted_us)
-}
-
-pub(crate) fn in_steps(scope: &Scope, step_us: i64) -> String {
-    let tallies = |group: &str| {
-        format!(
-            "_requests({group}, (CAST(timestamp AS BIGINT) - ({})) / {step_us}, duration_ms, is_error, \
-             {REQUESTS}, sample_weight) AS tallies",
-            Steps::of(scope).origin_us()
-        )
+    let steps = Steps::of(scope);
+    let step = match steps.origin_us() {
+        0 => step_sql(steps.counted_us),
+        origin_us => format!("({MICROS} - ({origin_us})) / {}", steps.counted_us),
     };
-    if scope.service.is_empty() {
-        return format!(
-            "SELECT {} FROM events WHERE {}",
-            tallies(SERVICE),
-            scope.condition()
-        );
-    }
+    let summary = if scope.service.is_empty() {
+        SERVICES
+    } else {
+        OPERATIONS
+    };
     let (mut anywhere, mut place) = (scope.clone(), "true".to_owned());
     for (column, value) in [
-        ("service_namespace", std::mem::take(&mut anywhere.namespace)),
-        ("resource_ns", std::mem::take(&mut anywhere.environment)),
+        ("service_namespace", &mut anywhere.namespace),
+        ("resource_ns", &mut anywhere.environment),
     ] {
-        if !value.is_empty() {
-            place = format!("{place} AND {column} = {}", literal(&value));
+        let is_shared = scope.search.is_empty() && summary.dimensions.contains(column);
+        if is_shared && !value.is_empty() {
+            place = format!("{place} AND {column} = {}", literal(&std::mem::take(value)));
         }
     }
-    // `CASE` keeps the place out of the scan, whose prepared states then serve every request.
-    format!(
-        "SELECT tallies FROM (SELECT {SERVICE}, {} FROM events WHERE {} GROUP BY 1, 2, 3) \
-         WHERE CASE WHEN tallies <> '' THEN {place} END",
-        tallies("event_name, NULL, NULL"),
-        anywhere.condition()
-    )
+    let table = summary.table(&anywhere.condition(), Some(&step));
+    format!("SELECT tallies FROM {table} WHERE {place}")
 }
 
 /// The division of a time range into round steps.
@@ -118,10 +103,10 @@ impl Steps {
         let round = STEPS_S.into_iter().find(|step_s| *step_s >= least_s);
         let step_us = round.unwrap_or((least_s / 86_400 + 1) * 86_400) * 1_000_000;
         let first_us = scope.from_us.div_euclid(step_us) * step_us;
-        let is_shared = scope.search.is_empty() && scope.to_us - scope.from_us <= SHARED_US_MAX;
+        let is_shared = scope.search.is_empty() && scope.to_us - scope.from_us <= PREPARED_US;
         Self {
             counted_us: if is_shared {
-                step_us.min(PREPARED_STEPS_US[1])
+                step_us.min(HOUR)
             } else {
                 step_us
             },

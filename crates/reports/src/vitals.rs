@@ -3,16 +3,15 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_panels::Labels;
-use watershed_query::{QueryError, search_condition, search_field};
+use watershed_query::{QueryError, search_field};
 use watershed_supervision::boxed;
 
 use crate::Reader;
 use crate::selection::{MICROS, Selection, between, list};
+use crate::summaries::{self, VITALS, Wanted, all_of};
 
 const GROUPS_MAX: usize = 200;
 const VALUE_CHARS_MAX: usize = 1_000;
-/// The fields that [`packed`] has.
-const PACKED: [&str; 2] = ["http_route", "device_type"];
 /// SQL for the figure of some final values.
 pub(crate) const P75: &str = "percentile_cont(final, 0.75)";
 
@@ -82,35 +81,40 @@ struct Row {
     figures: Figures,
 }
 
-/// SQL for `columns` and the value `final` of each page view's last report. The search applies to that
-/// report, and not to those that it replaced.
-pub(crate) fn finals(columns: &str, names: &[&str], times: &str, search: &str) -> String {
-    format!(
+/// SQL for the last report of each page view, with its `name`, its value `final` and the `columns`, which take SQL for
+/// its time. The conditions apply to that report, and not to those that it replaced.
+pub(crate) fn finals(
+    columns: impl Fn(&str) -> String,
+    names: &[&str],
+    wanted: &Wanted<'_>,
+    may_read: bool,
+) -> (String, bool) {
+    let (names, is_match) = (
+        list(names.iter().copied()),
+        all_of("true", wanted.conditions),
+    );
+    if may_read && VITALS.covers(wanted.conditions.iter().chain(wanted.values)) {
+        let texts = VITALS.packed.split(' ').chain(["name"]);
+        let texts = texts.map(|name| format!("CAST(get_field(one, '{name}') AS TEXT) AS {name}, "));
+        let sql = format!(
+            "SELECT {}, name, final FROM (SELECT {}get_field(one, 'at_us') AS at_us, get_field(one, 'final') AS final
+               FROM (SELECT unnest(finals) AS one FROM {})) WHERE name IN ({names}) AND {is_match}",
+            columns("at_us"),
+            String::from_iter(texts),
+            VITALS.table(wanted.times, None)
+        );
+        return (sql, true);
+    }
+    let sql = format!(
         "SELECT * FROM (
-           SELECT {columns}, vital_name AS name, vital_value AS final, {search} AS is_match,
+           SELECT {}, vital_name AS name, vital_value AS final, {is_match} AS is_match,
              row_number() OVER (PARTITION BY vital_name, coalesce(span_id, id) ORDER BY timestamp DESC, vital_value DESC) AS age
-           FROM {})
+           FROM events WHERE event_type = 'vital' AND vital_name IN ({names}) AND vital_value IS NOT NULL AND {})
          WHERE age = 1 AND is_match",
-        reports(names, times)
-    )
-}
-
-fn reports(names: &[&str], times: &str) -> String {
-    format!(
-        "events WHERE event_type = 'vital' AND vital_name IN ({}) AND vital_value IS NOT NULL AND {times}",
-        list(names.iter().copied())
-    )
-}
-
-/// SQL for the last reports as structs named `one`. Its states serve all requests without a search.
-pub(crate) fn packed(times: &str) -> String {
-    format!(
-        "SELECT unnest(finals) AS one FROM (SELECT _final_vitals(coalesce(span_id, id), {MICROS}, vital_value, vital_name, {}) AS finals FROM {})",
-        PACKED
-            .map(|field| format!("left({field}, {VALUE_CHARS_MAX})"))
-            .join(", "),
-        reports(&METRICS.map(|metric| metric.name), times)
-    )
+        columns(MICROS),
+        wanted.times
+    );
+    (sql, false)
 }
 
 impl Reader {
@@ -133,16 +137,19 @@ impl Reader {
             Some(step_ms) => format!("{micros} / {step_ms}000 * {step_ms} AS at_ms"),
             None => "CAST(NULL AS BIGINT) AS at_ms".to_owned(),
         };
-        let times = between(selection.from_us, selection.to_us);
-        let finals = finals(
-            &format!(
-                "left(CAST({value} AS TEXT), {VALUE_CHARS_MAX}) AS value, {}",
-                at_ms(MICROS)
-            ),
-            &METRICS.map(|metric| metric.name),
-            &times,
-            &format!("({})", search_condition(&selection.search, &Labels::new())?),
-        );
+        let wanted = Wanted {
+            times: &between(selection.from_us, selection.to_us),
+            length_us: 0,
+            conditions: &summaries::conditions(&selection.search, &Labels::new())?,
+            values: std::slice::from_ref(&value),
+            bucket_us: None,
+        };
+        let columns = |micros: &str| {
+            let at_ms = at_ms(micros);
+            format!("left(CAST({value} AS TEXT), {VALUE_CHARS_MAX}) AS value, {at_ms}")
+        };
+        let [(packed, is_packed), (finals, _)] = [true, false]
+            .map(|may_read| finals(columns, &METRICS.map(|it| it.name), &wanted, may_read));
         let [good, poor] =
             [|it: Metric| it.good, |it: Metric| it.poor].map(|limit: fn(Metric) -> f64| {
                 let branches = METRICS
@@ -159,19 +166,9 @@ impl Reader {
             (GROUPS_MAX + 1) * METRICS.len()
         )
         };
-        let rows = if selection.has_search() || by.is_some_and(|field| !PACKED.contains(&field)) {
-            self.select(sql(&finals)).await?
-        } else {
-            let packed = format!(
-                "SELECT CAST({} AS TEXT) AS value, {}, CAST(get_field(one, 'name') AS TEXT) AS name, get_field(one, 'final') AS final FROM ({})",
-                by.map_or_else(
-                    || "NULL".to_owned(),
-                    |field| format!("get_field(one, '{field}')")
-                ),
-                at_ms("get_field(one, 'at_us')"),
-                packed(&times)
-            );
-            self.select_packed(sql(&packed), sql(&finals)).await?
+        let rows = match is_packed {
+            true => self.select_packed(sql(&packed), sql(&finals)).await?,
+            false => self.select(sql(&finals)).await?,
         };
         let mut groups = Vec::<Group>::new();
         for Row {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use watershed_actors::now_us;
 use watershed_query::{QueryError, Settled, WorkAhead};
-use watershed_reports::prepared;
+use watershed_reports::summaries;
 use watershed_schema::TenantId;
 use watershed_supervision::boxed;
 use watershed_usage::Day;
@@ -27,15 +27,19 @@ impl Service {
         prepared_at.set(0.0);
         let failures = metrics::counter!("watershed_views_failures_total");
         failures.increment(0);
-        let mut was_failing = false;
+        let (mut was_failing, mut is_behind) = (false, false);
         loop {
-            tokio::time::sleep(interval).await;
+            if !(is_behind && work.is_idle()) {
+                tokio::time::timeout(interval, self.ahead.notified())
+                    .await
+                    .ok();
+            }
             let start_us = now_us();
             let round = self.prepare_views(&mut work, done, events_min).await;
             if let Some(error) = round.as_ref().err().filter(|_| !was_failing) {
                 tracing::warn!(%error, "the built-in views are not prepared, so their first visit may be slow; retrying");
             }
-            was_failing = round.is_err();
+            (was_failing, is_behind) = (round.is_err(), matches!(round, Ok(None)));
             failures.increment(was_failing.into());
             done = round.ok().flatten();
             if done.is_some() {
@@ -80,7 +84,7 @@ impl Service {
         );
         let statements = self
             .engine
-            .run_query(|engine| async move { prepared::statements(end_us, engine.placeholders()) })
+            .run_query(|engine| async move { summaries::statements(end_us, engine.placeholders()) })
             .await?;
         Ok(work
             .for_views(&tenants, &statements, end_us)

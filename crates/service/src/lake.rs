@@ -40,6 +40,9 @@ impl Service {
         let steps = self.parts.node.maintain(dry_run).await;
         let steps = steps.map_err(Refusal::unavailable)?;
         caller.audit_failure(steps.iter().map(|step| &step.failed));
+        if !dry_run {
+            self.ahead.notify_one();
+        }
         Ok(proto::MaintainResponse { steps })
     }
 

@@ -83,11 +83,12 @@ pub use watershed_query::{
 };
 pub use watershed_reports::errors::{ErrorDetails, ErrorGroups, ErrorStatus};
 pub use watershed_reports::health::Health as ServiceHealth;
+pub use watershed_reports::histogram::{Cell as HistogramCell, Key as HistogramKey};
 pub use watershed_reports::joins::Joins;
+pub use watershed_reports::names::names_sql;
 pub use watershed_reports::outliers::Outliers;
 pub use watershed_reports::patterns::LogPatterns;
 pub use watershed_reports::people::{Persons, PersonsWanted, Session as SessionSummary};
-pub use watershed_reports::prepared::names_sql;
 pub use watershed_reports::services::Report as ServiceReport;
 pub use watershed_reports::unmatched::Unmatched;
 pub use watershed_reports::vitals::WebVitals;
@@ -142,6 +143,8 @@ pub struct Shared {
     quotas: Arc<usage::Quotas>,
     map_cache: source_maps::Cache,
     usage_sources: usage::Sources,
+    /// Starts a round of the work ahead before its time.
+    ahead: Arc<tokio::sync::Notify>,
 }
 
 impl Deref for Service {
@@ -172,6 +175,7 @@ impl Service {
             policies: Arc::default(),
             quotas: Arc::default(),
             usage_sources,
+            ahead: Arc::default(),
         }))
     }
 

@@ -38,6 +38,21 @@ impl Service {
             .await
     }
 
+    /// The number of events in each bucket of time.
+    #[boxed]
+    pub async fn histogram(
+        &self,
+        caller: &Caller,
+        selection: &Selection,
+        by: crate::HistogramKey,
+        bucket_ms: i64,
+    ) -> Result<Vec<crate::HistogramCell>, Refusal> {
+        self.report(caller, |reader| async move {
+            reader.histogram(selection, by, bucket_ms).await
+        })
+        .await
+    }
+
     /// Tells why a search finds nothing among the events of a selection, as far as that is quick.
     #[boxed]
     pub async fn unmatched(
@@ -65,10 +80,10 @@ impl Service {
         &self,
         caller: &Caller,
         selection: &Selection,
-        may_sample: bool,
+        may_estimate: bool,
     ) -> Result<LogPatterns, Refusal> {
         self.report(caller, |reader| async move {
-            reader.log_patterns(selection, may_sample).await
+            reader.log_patterns(selection, may_estimate).await
         })
         .await
     }

@@ -3,11 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::Table;
-use crate::scope::Scope;
 
 /// OpenTelemetry's name for a service that has none.
 pub const UNKNOWN_SERVICE: &str = "unknown_service";
-const NAMES_MAX: usize = 10_000;
 
 /// The columns from which a span can be written again.
 #[derive(Clone, Debug, Default)]
@@ -134,37 +132,7 @@ pub struct Name {
 }
 
 impl Names {
-    /// The statement for [`Names::read`].
-    #[must_use]
-    pub fn sql(self, scope: &Scope) -> String {
-        let (column, absent, kind) = match self {
-            Self::Services => ("service_name", UNKNOWN_SERVICE, ""),
-            Self::Operations => ("event_name", "", ""),
-            Self::OperationsWithKinds => ("event_name", "", ", span_kind"),
-        };
-        let mut all = scope.clone();
-        let service = std::mem::take(&mut all.service);
-        let rows = if service.is_empty() {
-            format!(
-                "(SELECT DISTINCT {column}{kind} FROM events WHERE {})",
-                all.condition()
-            )
-        } else {
-            // `CASE` keeps the service out of the scan, whose cached states then serve all services.
-            format!(
-                "(SELECT service_name, event_name, span_kind, count(*) AS n FROM events WHERE {} GROUP BY 1, 2, 3) \
-                 WHERE CASE WHEN n > 0 THEN service_name = {} END",
-                all.condition(),
-                watershed_schema::sql::literal(&service)
-            )
-        };
-        format!(
-            "SELECT DISTINCT coalesce({column}, '{absent}') AS name{kind} FROM {rows} \
-             ORDER BY name{kind} LIMIT {NAMES_MAX}"
-        )
-    }
-
-    /// Reads the result of [`Names::sql`].
+    /// Reads the columns `name` and `span_kind`.
     #[must_use]
     pub fn read(table: &Table) -> Vec<Name> {
         let names = table.rows().map(|row| Name {

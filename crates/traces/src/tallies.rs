@@ -11,8 +11,6 @@ use serde::{Deserialize, Serialize};
 
 /// Durations in one bin differ by at most 2%.
 const BINS_PER_E: f64 = 51.0;
-/// SQL for the bin of a span.
-pub const BIN_SQL: &str = "floor(ln(abs(duration_ms) + 1e-9) * 51)";
 /// Weights are whole multiples of its inverse, so that their sums do not depend on the order.
 const WEIGHT_ONE: u32 = 1 << 20;
 /// The places of a list that are tried before a binary search.
@@ -29,16 +27,6 @@ pub struct Requests<'a> {
     pub is_failed: &'a BooleanArray,
     /// Null leaves a span out.
     pub weight: &'a Float64Array,
-}
-
-/// The columns that [`Tallies::add_bins`] reads. Each row has spans of one value of [`BIN_SQL`].
-pub struct Bins<'a> {
-    /// The wanted percentile, which is the same in all rows.
-    pub percent: &'a Float64Array,
-    pub weight: &'a Float64Array,
-    pub spans: &'a Float64Array,
-    pub shortest_ms: &'a Float64Array,
-    pub longest_ms: &'a Float64Array,
 }
 
 /// The figures of some requests. Counts include those that sampling has dropped.
@@ -90,7 +78,7 @@ struct Counts {
 
 /// Requests of similar duration.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-struct Bin {
+pub struct Bin {
     weight: u128,
     spans: i64,
     shortest_ms: f64,
@@ -136,8 +124,8 @@ impl Bin {
             *self = other;
             return;
         }
-        self.weight += other.weight;
-        self.spans += other.spans;
+        self.weight = self.weight.saturating_add(other.weight);
+        self.spans = self.spans.saturating_add(other.spans);
         self.shortest_ms = self.shortest_ms.min(other.shortest_ms);
         self.longest_ms = self.longest_ms.max(other.longest_ms);
     }
@@ -211,13 +199,13 @@ impl Tally {
 
     /// The nearest rank. The spans of a bin are taken to be evenly spaced.
     fn percentile(&self, percent: f64) -> Option<f64> {
-        let all: u128 = self.bins.iter().map(|(_, bin)| bin.weight).sum();
+        let all = (self.bins.iter()).fold(0_u128, |sum, (_, bin)| sum.saturating_add(bin.weight));
         let mut rest = all as f64 * percent / 100.0;
         for (_, bin) in &self.bins {
             let weight = bin.weight as f64;
             if rest <= weight {
                 let rank = (rest * bin.spans as f64 / weight).ceil() - 1.0;
-                let share = (rank / (bin.spans - 1).max(1) as f64).clamp(0.0, 1.0);
+                let share = (rank / bin.spans.saturating_sub(1).max(1) as f64).clamp(0.0, 1.0);
                 return Some(bin.shortest_ms + share * (bin.longest_ms - bin.shortest_ms));
             }
             rest -= weight;
@@ -269,15 +257,26 @@ impl Tallies {
         }
     }
 
+    /// Adds durations, without a group or a step.
+    pub fn add_durations(&mut self, durations_ms: &Float64Array, weights: &Float64Array) {
+        let spans = durations_ms.iter().zip(weights);
+        let bins = spans.filter_map(|(ms, weight)| Some(Bin::new(weight?, 1.0, ms?, ms?)));
+        self.add_bins(0.0, bins);
+    }
+
+    /// Those durations, in a form that can be added up.
+    #[must_use]
+    pub fn bins(&self) -> Vec<Bin> {
+        let all = self.steps.iter().flat_map(|(_, tally)| &tally.bins);
+        all.map(|(_, bin)| *bin).collect()
+    }
+
     /// Adds durations for [`Self::percentile`].
-    pub fn add_bins(&mut self, bins: &Bins<'_>) {
-        for row in 0..bins.percent.len() {
-            let [weight, spans, shortest_ms, longest_ms] =
-                [bins.weight, bins.spans, bins.shortest_ms, bins.longest_ms]
-                    .map(|all| number(all, row));
-            let bin = Bin::new(weight, spans, shortest_ms, longest_ms).numbered();
-            entry(&mut self.steps, 0, &mut self.bytes).add(&[], bin.as_slice(), &mut self.bytes);
-            self.percent = bins.percent.value(row);
+    pub fn add_bins(&mut self, percent: f64, bins: impl IntoIterator<Item = Bin>) {
+        self.percent = percent;
+        let all = entry(&mut self.steps, 0, &mut self.bytes);
+        for bin in bins.into_iter().filter_map(Bin::numbered) {
+            all.add(&[], &[bin], &mut self.bytes);
         }
     }
 

@@ -212,6 +212,7 @@ fn of_reports() -> Vec<Request> {
     vec![
         Request::Get(format!("/v1/errors?{range}&persons=true")),
         Request::Get(format!("/v1/logs/patterns?{range}")),
+        Request::Get(format!("/v1/histogram?{range}&by=level&bucket_ms=3600000")),
         Request::Get(format!("/v1/search/unmatched?{range}&q=actor_id:none")),
         Request::Get(format!("/v1/search/unmatched?{range}&q=attributes.a:b")),
         Request::Get(format!("/v1/errors?{range}&q=person_id:u0")),

@@ -42,7 +42,7 @@ async fn other_tenants_change_no_sample() {
     let worlds = worlds(&spans(2_500, "own"), &spans(1_000, SECRET)).await;
     for (path, sampled) in [
         ("services/map?", r#""share":0.2"#),
-        ("logs/patterns?sample=true&", r#""share":0.2"#),
+        ("logs/patterns?sample=true&", r#""share":1"#),
         (
             "outliers?sample=true&selection=duration_ms:2001&",
             r#""is_estimate":true"#,

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::error_reports::{ABSENT, PACKED_BYTES_MAX, Texts, hash, text};
 
-const LABELS: [&str; 3] = ["name", "http_route", "device_type"];
+const LABELS: [&str; 4] = ["name", "http_route", "device_type", "resource_ns"];
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Report {
@@ -26,7 +26,7 @@ struct Report {
     at_us: i64,
     value: f64,
     /// The positions of the texts of [`LABELS`].
-    labels: [u32; 3],
+    labels: [u32; LABELS.len()],
 }
 
 /// Takes the fields of a [`Report`]. Returns a list of [`fields`].
@@ -34,7 +34,7 @@ pub(super) fn function() -> AggregateUDF {
     let start = |_: AccumulatorArgs<'_>| Ok(Box::<Reports>::default() as Box<dyn Accumulator>);
     create_udaf(
         "_final_vitals",
-        vec![Utf8, Int64, Float64, Utf8, Utf8, Utf8],
+        vec![Utf8, Int64, Float64, Utf8, Utf8, Utf8, Utf8],
         Arc::new(DataType::new_list(Struct(fields()), true)),
         Volatility::Immutable,
         Arc::new(start),
@@ -75,7 +75,7 @@ impl Reports {
 
 impl Accumulator for Reports {
     fn update_batch(&mut self, columns: &[ArrayRef]) -> Result<()> {
-        let [views, labels @ ..] = [0, 3, 4, 5].map(|at| columns[at].as_string::<i32>());
+        let [views, labels @ ..] = [0, 3, 4, 5, 6].map(|at| columns[at].as_string::<i32>());
         let times = columns[1].as_primitive::<Int64Type>().iter();
         for (row, numbers) in times
             .zip(columns[2].as_primitive::<Float64Type>())

@@ -11,9 +11,10 @@ use datafusion::logical_expr::{
     Accumulator, AggregateUDF, ColumnarValue, ScalarUDF, Volatility, create_udaf, create_udf,
 };
 use watershed_traces::series::BOUNDS_S;
-use watershed_traces::{Bins, Requests, Tallies, span_kind, span_weight};
+use watershed_traces::{Requests, Tallies, span_kind, span_weight};
 
 use super::map_values;
+use crate::runtime::check_cancelled;
 
 /// OTLP's numbers of the kinds of spans. A receiver may read an unspecified one as internal.
 pub const SERVER: i64 = 2;
@@ -105,9 +106,9 @@ fn of_data(name: &str, returns: DataType, read: fn(&ArrayRef) -> ArrayRef) -> Ar
 }
 
 /// Adds the arguments of an aggregate to its state.
-type Update = fn(&mut Tallies, &[ArrayRef]);
+type Update = fn(&mut Tallies, &[ArrayRef]) -> Result<()>;
 
-pub(super) fn aggregates() -> [AggregateUDF; 3] {
+pub(super) fn aggregates() -> [AggregateUDF; 4] {
     let request = [Utf8, Utf8, Utf8, Int64, Float64, Boolean];
     let with = |more: &[DataType]| [&request[..], more].concat();
     [
@@ -124,6 +125,7 @@ pub(super) fn aggregates() -> [AggregateUDF; 3] {
                 let weights =
                     weights.map(|(is_counted, weight)| weight.filter(|_| is_counted == Some(true)));
                 tallies.add(&requests(columns, &weights.collect()));
+                Ok(())
             },
         ),
         // `watershed services` of release 0.1.2 passes all spans, whether each is a root, and its `data`.
@@ -138,22 +140,32 @@ pub(super) fn aggregates() -> [AggregateUDF; 3] {
                     is_counted.then(|| span_weight(data))
                 });
                 tallies.add(&requests(columns, &weights.collect()));
+                Ok(())
             },
         ),
         aggregate(
-            "_bins_percentile",
-            vec![Float64; 5],
+            "_durations",
+            vec![Float64; 2],
+            Binary,
+            |tallies, columns| {
+                tallies.add_durations(columns[0].as_primitive(), columns[1].as_primitive());
+                Ok(())
+            },
+        ),
+        // It takes a percent, and results of `_durations`.
+        aggregate(
+            "_percentile_of",
+            vec![Float64, Binary],
             Float64,
             |tallies, columns| {
-                let [percent, weight, spans, shortest_ms, longest_ms] =
-                    [0, 1, 2, 3, 4].map(|at| columns[at].as_primitive::<Float64Type>());
-                tallies.add_bins(&Bins {
-                    percent,
-                    weight,
-                    spans,
-                    shortest_ms,
-                    longest_ms,
-                });
+                let percents = columns[0].as_primitive::<Float64Type>().iter();
+                for row in percents.zip(columns[1].as_binary::<i32>()) {
+                    if let (Some(percent), Some(bins)) = row {
+                        check_cancelled()?;
+                        tallies.add_bins(percent, decoded::<Vec<watershed_traces::Bin>>(bins)?);
+                    }
+                }
+                Ok(())
             },
         ),
     ]
@@ -169,15 +181,15 @@ fn requests<'a>(columns: &'a [ArrayRef], weight: &'a Float64Array) -> Requests<'
     }
 }
 
-/// The result is the state as JSON if it is a text, and else the percentile.
+/// By its type, the result is the state as JSON, the bins of durations or their percentile.
 fn aggregate(name: &str, takes: Vec<DataType>, returns: DataType, update: Update) -> AggregateUDF {
-    let is_percentile = returns == Float64;
+    let own = returns.clone();
     let start = move |_: datafusion::logical_expr::function::AccumulatorArgs<'_>| {
         let tallies = Tallies::default();
         Ok(Box::new(Counter {
             tallies,
             update,
-            is_percentile,
+            returns: own.clone(),
         }) as Box<dyn Accumulator>)
     };
     let (returns, state) = (Arc::new(returns), Arc::new(vec![Binary]));
@@ -191,36 +203,46 @@ fn aggregate(name: &str, takes: Vec<DataType>, returns: DataType, update: Update
     )
 }
 
+fn encoded(value: &impl serde::Serialize) -> Result<ScalarValue> {
+    let bytes = bincode::options().serialize(value);
+    Ok(ScalarValue::Binary(Some(bytes.map_err(|error| {
+        exec_datafusion_err!("tallies: {error}")
+    })?)))
+}
+
+fn decoded<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+    let value = bincode::options().deserialize(bytes);
+    value.map_err(|error| exec_datafusion_err!("tallies: {error}"))
+}
+
 #[derive(Debug)]
 struct Counter {
     tallies: Tallies,
     update: Update,
-    is_percentile: bool,
+    returns: DataType,
 }
 
 impl Accumulator for Counter {
     fn update_batch(&mut self, columns: &[ArrayRef]) -> Result<()> {
-        (self.update)(&mut self.tallies, columns);
-        Ok(())
+        (self.update)(&mut self.tallies, columns)
     }
 
     fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
         for state in states[0].as_binary::<i32>().iter().flatten() {
-            let other = bincode::options().deserialize(state);
-            (self.tallies).merge(&other.map_err(|error| exec_datafusion_err!("tallies: {error}"))?);
+            self.tallies.merge(&decoded(state)?);
         }
         Ok(())
     }
 
     fn state(&mut self) -> Result<Vec<ScalarValue>> {
-        let state = bincode::options().serialize(&self.tallies);
-        let state = state.map_err(|error| exec_datafusion_err!("tallies: {error}"))?;
-        Ok(vec![ScalarValue::Binary(Some(state))])
+        Ok(vec![encoded(&self.tallies)?])
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
-        if self.is_percentile {
-            return Ok(self.tallies.percentile().into());
+        match self.returns {
+            Float64 => return Ok(self.tallies.percentile().into()),
+            Binary => return encoded(&self.tallies.bins()),
+            _ => {}
         }
         let json = serde_json::to_string(&self.tallies);
         Ok((json.map_err(|error| exec_datafusion_err!("tallies: {error}"))?).into())

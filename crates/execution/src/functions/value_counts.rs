@@ -2,7 +2,8 @@
 //!
 //! Counts are exact up to [`VALUES_MAX`] distinct values. Beyond that the rarer half is evicted whenever the table is
 //! full (lossy counting), and the result states by how much a count can be too low. Unlike `GROUP BY`, any number of
-//! these aggregates share one scan without multiplying each other's groups.
+//! these aggregates share one scan without multiplying each other's groups. A second argument is the number of events
+//! in a row of a summary.
 
 use std::sync::Arc;
 
@@ -10,12 +11,13 @@ use arrow::array::{Array as _, ArrayRef, AsArray as _, Int64Array, PrimitiveArra
 use arrow::compute::{cast, max, min};
 use arrow::datatypes::{
     ArrowNativeType as _, ArrowPrimitiveType, DataType, Field, FieldRef, Int32Type, Int64Type,
+    UInt64Type,
 };
 use datafusion::common::{HashMap, ScalarValue};
 use datafusion::error::{DataFusionError, Result};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::{
-    Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility,
+    Accumulator, AggregateUDF, AggregateUDFImpl, Signature, TypeSignature, Volatility,
 };
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -55,7 +57,8 @@ pub(super) fn functions() -> [AggregateUDF; 2] {
         ("_bucket_counts", BUCKET_VALUES_MAX),
     ]
     .map(|(name, values_max)| {
-        let signature = Signature::any(1, Volatility::Immutable);
+        let arities = vec![TypeSignature::Any(1), TypeSignature::Any(2)];
+        let signature = Signature::one_of(arities, Volatility::Immutable);
         AggregateUDF::from(Function {
             name,
             values_max,
@@ -109,7 +112,7 @@ struct Counter {
 impl Counter {
     fn add(&mut self, value: &str, count: u64) {
         if let Some(known) = self.counts.get_mut(value) {
-            *known += count;
+            *known = known.saturating_add(count);
         } else if value.len() <= VALUE_BYTES_MAX {
             if self.counts.len() == self.values_max {
                 self.evict();
@@ -142,7 +145,7 @@ impl Counter {
         let median = *counts.select_nth_unstable(self.values_max / 2).1;
         self.counts.retain(|_, count| *count > median);
         self.value_bytes = self.counts.keys().map(String::len).sum();
-        self.max_error += median;
+        self.max_error = self.max_error.saturating_add(median);
     }
 }
 
@@ -174,6 +177,21 @@ fn tally<T: ArrowPrimitiveType>(
 impl Accumulator for Counter {
     fn update_batch(&mut self, arguments: &[ArrayRef]) -> Result<()> {
         let values = &arguments[0];
+        if let Some(weights) = arguments.get(1) {
+            let (texts, weights) = (
+                cast(values, &DataType::Utf8)?,
+                cast(weights, &DataType::UInt64)?,
+            );
+            let rows = texts
+                .as_string::<i32>()
+                .iter()
+                .zip(weights.as_primitive::<UInt64Type>());
+            for (text, count) in rows.filter_map(|(text, count)| text.zip(count)) {
+                self.total = self.total.saturating_add(count);
+                self.add(text, count);
+            }
+            return Ok(());
+        }
         let nulls = match values.as_any_dictionary_opt() {
             // The general method looks up every key.
             Some(dictionary) if dictionary.values().logical_null_count() == 0 => {
@@ -210,8 +228,8 @@ impl Accumulator for Counter {
     fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
         for state in states[0].as_string::<i32>().iter().flatten() {
             let other: ValueCounts = serde_json::from_str(state).map_err(external)?;
-            self.total += other.total;
-            self.max_error += other.max_error;
+            self.total = self.total.saturating_add(other.total);
+            self.max_error = self.max_error.saturating_add(other.max_error);
             for ValueCount { value, count } in other.values {
                 self.add(&value, count);
             }

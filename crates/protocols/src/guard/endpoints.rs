@@ -62,6 +62,7 @@ const TABLE: &[Endpoint] = &[
     get("/v1/sessions/{id}", Query),
     get("/v1/search", Query),
     get("/v1/search/unmatched", Query),
+    get("/v1/histogram", Query),
     get("/v1/errors", Query),
     get("/v1/errors/{fingerprint}", Query),
     post("/v1/errors/{fingerprint}/status", Edit).audited("error.status_changed"),

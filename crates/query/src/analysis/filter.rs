@@ -1,11 +1,16 @@
 //! Conditions that the caller writes: an expression over the columns of `events`, nothing else.
 
 use datafusion::logical_expr::Expr;
+use datafusion::sql::sqlparser::dialect::GenericDialect;
+use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
 
 use super::source::Source;
 use super::{FILTER_BYTES_MAX, FILTERS_MAX};
 use crate::sql::guard;
-use crate::{QueryError, condition};
+use crate::{QueryError, condition, search_text};
+
+/// A longer condition is not examined.
+const TOKENS_MAX: usize = 4_096;
 
 /// Checks what can be checked without a session. `what` is the field of the request.
 pub fn check(what: &str, filters: &[String]) -> Result<Vec<String>, QueryError> {
@@ -29,6 +34,45 @@ pub fn check(what: &str, filters: &[String]) -> Result<Vec<String>, QueryError> 
             .map_err(|error| named(what, condition::without_statements(error)))?;
     }
     Ok(filters.to_vec())
+}
+
+/// Whether a condition or a value is made of these columns, constants and the plainest operators.
+#[must_use]
+pub fn names_only(sql: &str, columns: &[&str]) -> bool {
+    const PLAIN: &str = "AND OR NOT IN IS NULL TRUE FALSE LIKE ILIKE CAST AS TEXT";
+    let Ok(all) = Tokenizer::new(&GenericDialect, sql).tokenize_with_location() else {
+        return false;
+    };
+    let mut tokens = Vec::new();
+    for token in all {
+        if !matches!(token.token, Token::Whitespace(_)) {
+            tokens.push(token);
+            if tokens.len() > TOKENS_MAX || search_text::expand(&mut tokens).is_err() {
+                return false;
+            }
+        }
+    }
+    (tokens.iter().enumerate()).all(|(at, token)| match &token.token {
+        Token::Word(word) => {
+            let is_call = tokens
+                .get(at + 1)
+                .is_some_and(|next| next.token == Token::LParen);
+            let is_plain = PLAIN
+                .split(' ')
+                .any(|it| it.eq_ignore_ascii_case(&word.value));
+            (is_plain || is_call && word.value == "lower") && word.quote_style.is_none()
+                || !is_call && !word.value.is_empty() && columns.contains(&word.value.as_str())
+        }
+        other => matches!(
+            other,
+            Token::SingleQuotedString(_)
+                | Token::LParen
+                | Token::RParen
+                | Token::Comma
+                | Token::Eq
+                | Token::Neq
+        ),
+    })
 }
 
 /// All of them hold.

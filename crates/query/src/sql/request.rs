@@ -230,7 +230,11 @@ impl Request {
         statement: Statement,
     ) -> Result<LogicalPlan, DataFusionError> {
         let planning = Box::pin(upstream::plan(state, statement));
-        threads::compute_async(self.is_long(), planning).await
+        let plan = threads::compute_async(self.is_long(), planning).await?;
+        match self.sql.contains(crate::SUMMARY) {
+            true => crate::optimizer::fence::insert(plan),
+            false => Ok(plan),
+        }
     }
 
     /// Those of the `named` computed columns that the statement does not work without.

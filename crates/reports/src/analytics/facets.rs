@@ -16,7 +16,8 @@ use watershed_schema::sql::literal;
 use watershed_supervision::boxed;
 
 use crate::Reader;
-use crate::selection::{SHARED_STEP_US, SHARED_US_MAX};
+use crate::reader::or_if_too_large;
+use crate::summaries::{Rows, VOLUME, Wanted};
 
 const FIELDS_MAX: usize = 32;
 const LIMIT_DEFAULT: usize = 10;
@@ -29,7 +30,7 @@ const SUCCESS: i64 = 2;
 const FLAG_BITS: u32 = 2;
 const FLAGS: i64 = 1 << FLAG_BITS;
 const _: () = assert!(
-    (BUCKETS_MAX as i64 + SHARED_US_MAX / SHARED_STEP_US) * FLAGS <= BUCKET_VALUES_MAX as i64,
+    BUCKETS_MAX as i64 * FLAGS <= BUCKET_VALUES_MAX as i64,
     "the histogram must be exact"
 );
 
@@ -100,11 +101,15 @@ impl Reader {
             .transpose()?;
         // This parses the filters, which needs the stack of a query thread.
         let owned = request.clone();
-        let sql = self
+        let (summarised, general) = self
             .engine
-            .run_query(|_| async move { statement(&owned, range, histogram) })
+            .run_query(|_| async move { statements(&owned, range, histogram) })
             .await?;
-        let batches: Vec<RecordBatch> = self.batches(&sql).await?.try_collect().await?;
+        let read = |sql: String| async move { self.batches(&sql).await?.try_collect().await };
+        let batches: Vec<RecordBatch> = match summarised {
+            Some(sql) => or_if_too_large(read(sql), read(general)).await?,
+            None => read(general).await?,
+        };
         let row = batches.iter().find(|batch| batch.num_rows() > 0);
         let row = row.ok_or_else(|| internal("the aggregate returned no row"))?;
         let counts = |column: usize| {
@@ -131,75 +136,86 @@ impl Reader {
     }
 }
 
-/// A statement with the states of all requests for these fields and this filter.
-pub(crate) fn prepared(
-    fields: &str,
-    filter: &str,
-    has_histogram: bool,
-    range: Range,
-) -> Result<String, QueryError> {
-    let request = FacetsRequest {
-        fields: fields.split(' ').map(str::to_owned).collect(),
-        filters: vec![filter.to_owned()],
-        ..FacetsRequest::default()
-    };
-    let histogram = Histogram {
-        start_us: 0,
-        width_us: SHARED_STEP_US,
-        step_us: SHARED_STEP_US,
-    };
-    statement(&request, range, has_histogram.then_some(histogram))
-}
-
-fn statement(
+/// The statement over summaries, if they have all that is wanted, and that over the events.
+fn statements(
     request: &FacetsRequest,
     range: Range,
     histogram: Option<Histogram>,
-) -> Result<String, QueryError> {
+) -> Result<(Option<String>, String), QueryError> {
     if request.fields.len() > FIELDS_MAX {
         let message = format!("{} fields, limit {FIELDS_MAX}", request.fields.len());
         return Err(QueryError::invalid("fields", message));
     }
-    let mut values = Vec::new();
+    let (mut values, mut dictionaries) = (Vec::new(), Vec::new());
     for (index, name) in request.fields.iter().enumerate() {
-        let value = match Field::of(&format!("fields[{index}]"), name) {
+        let field = Field::of(&format!("fields[{index}]"), name);
+        let is_text = matches!(field, Ok(Field::Column(column)) if column.kind() == Kind::Text);
+        let value = match field {
             Err(unknown) => search_field(name).or(Err(unknown))?,
-            // Most files store these as dictionaries, whose keys are cheaper to count.
-            Ok(Field::Column(column)) if column.kind() == Kind::Text => {
-                format!(
-                    "arrow_cast(\"{}\", 'Dictionary(Int32, Utf8)')",
-                    column.name()
-                )
-            }
             Ok(Field::Column(column)) => format!("\"{}\"", column.name()),
             Ok(Field::Computed(name)) => format!("\"{name}\""),
             Ok(Field::Path(column, path)) => {
                 format!("json_get(\"{column}\", {})", literal(&path))
             }
         };
+        // Most files store texts as dictionaries, whose keys are cheaper to count.
+        dictionaries.push(match is_text {
+            true => format!("arrow_cast({value}, 'Dictionary(Int32, Utf8)')"),
+            false => value.clone(),
+        });
         values.push(value);
     }
-    values.extend(histogram.map(Histogram::key));
-    let (mut counts, mut columns) = (vec!["count(*)".to_owned()], vec!["1".to_owned()]);
-    for (index, value) in values.iter().enumerate() {
-        let function = if index < request.fields.len() {
-            "value_counts"
-        } else {
-            "_bucket_counts"
+    let length = range.from_us.filter(|from| *from >= 0).zip(range.to_us);
+    let wanted = Wanted {
+        times: &range::sql(range),
+        length_us: length.map_or(i64::MAX, |(from, to)| to.saturating_sub(from)),
+        conditions: &filter::check("filters", &request.filters)?,
+        values: &values,
+        bucket_us: None,
+    };
+    let counted = |rows: &Rows, values: &[String], histogram: Option<Histogram>| {
+        let weight = if rows.is_summary { ", n" } else { "" };
+        let (mut counts, mut columns) = (Vec::new(), vec![format!("1{weight}")]);
+        let key = histogram.map(|histogram| histogram.key(&rows.micros));
+        for (index, value) in values.iter().chain(&key).enumerate() {
+            let function = if index < values.len() {
+                "value_counts"
+            } else {
+                "_bucket_counts"
+            };
+            counts.push(format!("{function}(facet_{index}{weight})"));
+            columns.push(format!("{value} AS facet_{index}"));
+        }
+        (
+            counts,
+            format!("(SELECT {} FROM {})", columns.join(", "), rows.from),
+        )
+    };
+    let with_total = |rows: &Rows, (counts, from): (Vec<String>, String)| {
+        let counts = String::from_iter(counts.iter().map(|one| format!(", {one}")));
+        format!("SELECT {}{counts} FROM {from}", rows.count())
+    };
+    let events = wanted.events();
+    let general = with_total(&events, counted(&events, &dictionaries, histogram));
+    let summarised = || {
+        let rows = wanted.counts()?;
+        let facets = with_total(&rows, counted(&rows, &values, None));
+        let Some(histogram) = histogram else {
+            return Some(facets);
         };
-        counts.push(format!("{function}(facet_{index})"));
-        columns.push(format!("{value} AS facet_{index}"));
-    }
-    let mut conditions = vec![range::sql(range)];
-    // The line break ends a trailing `--` comment.
-    let filters = filter::check("filters", &request.filters)?;
-    conditions.extend(filters.iter().map(|filter| format!("({filter}\n)")));
-    Ok(format!(
-        "SELECT {} FROM (SELECT {} FROM events WHERE {})",
-        counts.join(", "),
-        columns.join(", "),
-        conditions.join(" AND ")
-    ))
+        let (values, bucket_us) = (&[][..], Some(histogram.width_us));
+        let rows = VOLUME.read(&Wanted {
+            values,
+            bucket_us,
+            ..wanted
+        })?;
+        let (counts, from) = counted(&rows, &[], Some(histogram));
+        Some(format!(
+            "SELECT * FROM ({facets}), (SELECT {} FROM {from})",
+            counts.concat()
+        ))
+    };
+    Ok((summarised(), general))
 }
 
 /// Buckets that begin at multiples of their width.
@@ -207,8 +223,6 @@ fn statement(
 struct Histogram {
     start_us: i64,
     width_us: i64,
-    /// The statement counts in these steps, which divide the width.
-    step_us: i64,
 }
 
 impl Histogram {
@@ -228,22 +242,13 @@ impl Histogram {
         }
         // Keys that do not move with the range keep their cached states.
         let start_us = start_us.min(0);
-        let is_shared =
-            width_us % SHARED_STEP_US == 0 && to_us.saturating_sub(from_us) <= SHARED_US_MAX;
-        let step_us = if is_shared { SHARED_STEP_US } else { width_us };
-        Ok(Self {
-            start_us,
-            width_us,
-            step_us,
-        })
+        Ok(Self { start_us, width_us })
     }
 
-    fn key(self) -> String {
-        let Self {
-            start_us, step_us, ..
-        } = self;
+    fn key(self, micros: &str) -> String {
+        let Self { start_us, width_us } = self;
         format!(
-            "(((CAST(timestamp AS BIGINT) - ({start_us})) / {step_us}) << {FLAG_BITS}) \
+            "((({micros} - ({start_us})) / {width_us}) << {FLAG_BITS}) \
              | ({ERROR} * CAST(is_error AS BIGINT) + {SUCCESS} * CAST((outcome = 'success') IS TRUE AS BIGINT))"
         )
     }
@@ -252,7 +257,7 @@ impl Histogram {
         let mut buckets = BTreeMap::new();
         for entry in counts.values {
             let key: i64 = entry.value.parse().map_err(internal)?;
-            let number = key / FLAGS / (self.width_us / self.step_us);
+            let number = key / FLAGS;
             let bucket = buckets.entry(number).or_insert_with(|| Bucket {
                 start: range::text(self.start_us + number * self.width_us),
                 ..Bucket::default()

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use watershed_grouping::{MESSAGE_TYPE, REPORT_GAP_US};
 use watershed_panels::Labels;
 use watershed_query::fingerprint::joined_value_sql;
-use watershed_query::{QueryError, SearchTerm, search_terms};
+use watershed_query::{QueryError, SUMMARY, SearchTerm, search_terms};
 use watershed_schema::Placeholders;
 use watershed_schema::sql::literal;
 
@@ -197,14 +197,13 @@ pub(crate) fn naming(placeholders: &Placeholders) -> [String; 2] {
     ["actor_id", "anonymous_id"].map(|id| format!("_names_person({id}, {list})"))
 }
 
-/// SQL for the `error_fingerprint` and the `trace` of the exceptions that name no person. `CASE` keeps
-/// conditions and the keys of joins out of the scan, so that its cached states serve every request.
+/// SQL for the `error_fingerprint` and the `trace` of the exceptions that name no person.
 pub(crate) fn unnamed(placeholders: &Placeholders, times: &str) -> String {
     let [user, visitor] = naming(placeholders);
     format!(
-        "SELECT CASE WHEN n > 0 THEN own END AS error_fingerprint, CASE WHEN n > 0 AND own IS NOT NULL THEN trace_id END AS trace
+        "SELECT own AS error_fingerprint, CASE WHEN own IS NOT NULL THEN trace_id END AS trace
          FROM (SELECT error_fingerprint AS own, trace_id, count(*) AS n FROM events
-           WHERE {times} AND {MAY_BE_EXCEPTION} AND NOT {user} AND NOT {visitor} GROUP BY 1, 2)"
+           WHERE {times} AND {MAY_BE_EXCEPTION} AND NOT {user} AND NOT {visitor} GROUP BY 1, 2) AS {SUMMARY}"
     )
 }
 
@@ -310,16 +309,15 @@ impl<'a> Statements<'a> {
         between(self.selection.from_us, self.selection.to_us)
     }
 
-    /// The times of some groups by what their events name, whatever the search. `CASE` keeps the list of
-    /// groups out of the scan and all columns in it, so that its cached states serve every request.
+    /// The times of some groups by what their events name, whatever the search.
     fn times(&self, groups: &[&str], range: &str) -> String {
         let [user, visitor] = naming(self.placeholders);
         format!(
             "SELECT * FROM (SELECT {} AS fingerprint, named, min_us, max_us FROM (
                SELECT error_fingerprint, CASE WHEN {user} THEN 'user' WHEN {visitor} THEN 'visitor' ELSE 'none' END AS named,
                  CAST(min(timestamp) AS BIGINT) AS min_us, CAST(max(timestamp) AS BIGINT) AS max_us
-               FROM events WHERE {range} AND {MAY_BE_EXCEPTION} GROUP BY 1, 2))
-             WHERE CASE WHEN min_us <= max_us AND named <> '' THEN fingerprint IN ({}) END",
+               FROM events WHERE {range} AND {MAY_BE_EXCEPTION} GROUP BY 1, 2) AS {SUMMARY})
+             WHERE fingerprint IN ({})",
             group_of(self.marks),
             list(groups.iter().copied())
         )
@@ -352,12 +350,12 @@ impl<'a> Statements<'a> {
         )
     }
 
-    /// The events `n` of some groups for each value of `columns`, whatever the search. `CASE` is there as in [`Self::times`].
+    /// The events `n` of some groups for each value of `columns`, whatever the search.
     fn counts(&self, groups: &[&str], columns: &str, condition: &str) -> String {
         format!(
             "SELECT * FROM (SELECT {} AS fingerprint, {columns}, n FROM (SELECT error_fingerprint, {columns}, count(*) AS n
-               FROM events WHERE {} AND {MAY_BE_EXCEPTION} AND {condition} GROUP BY 1, {columns}))
-             WHERE CASE WHEN n > 0 THEN fingerprint IN ({}) END",
+               FROM events WHERE {} AND {MAY_BE_EXCEPTION} AND {condition} GROUP BY 1, {columns}) AS {SUMMARY})
+             WHERE fingerprint IN ({})",
             group_of(self.marks),
             self.range(),
             list(groups.iter().copied())

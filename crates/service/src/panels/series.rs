@@ -6,9 +6,9 @@ use watershed_access::{Caller, Refusal};
 use watershed_memory::request;
 use watershed_panels::{Labels, Measure, Query, QueryKind};
 use watershed_promql::{Steps, Value};
-use watershed_query::{Frame, PromQuery, search_condition, search_field};
+use watershed_query::{Frame, PromQuery, QueryError, search_condition, search_field};
 use watershed_reports::measures::{self, Times, grouping};
-use watershed_reports::time;
+use watershed_reports::{summaries, time};
 use watershed_schema::proto::{Coverage, MissingEvent};
 
 use super::analytics::{of_cohorts, of_count, of_funnel};
@@ -117,45 +117,65 @@ pub(crate) fn condition(
 
 /// SQL for the fields of a split, each named as it was written and followed by a comma.
 pub(crate) fn split(caller: &Caller, by: &[String]) -> Result<String, Refusal> {
-    let column = |name: &String| {
-        Ok(format!(
-            "{} AS \"{}\", ",
-            search_field(name)?,
-            name.replace('"', "\"\"")
-        ))
-    };
-    let columns: Result<String, _> = by.iter().map(column).collect();
-    columns.map_err(|error| Failures::of(caller).query(&error))
+    let values: Result<Vec<_>, _> = by.iter().map(|name| search_field(name)).collect();
+    Ok(named(
+        by,
+        &values.map_err(|error| Failures::of(caller).query(&error))?,
+    ))
 }
 
-/// The statement that counts the events of a search.
+fn named(names: &[String], values: &[String]) -> String {
+    let column =
+        |(name, value): (&String, _)| format!("{value} AS \"{}\", ", name.replace('"', "\"\""));
+    names.iter().zip(values).map(column).collect()
+}
+
+/// The statement that counts the events of a search. Without `may_read`, it reads no summary.
 fn counting(
-    caller: &Caller,
-    by: &[String],
-    filters: &[String],
+    query: &Query,
+    frame: &Frame,
     shape: Shape,
-    step_ms: i64,
-) -> Result<String, Refusal> {
-    let (columns, events) = (
-        split(caller, by)?,
-        format!("events WHERE ({})", filters.join(") AND (")),
-    );
+    may_read: bool,
+) -> Result<String, QueryError> {
+    let mut conditions = summaries::conditions(query.search(), &frame.variables)?;
+    conditions.extend((frame.hidden_names.iter()).map(|name| format!("event_name <> '{name}'")));
+    let values = query.by.iter().map(|name| search_field(name));
+    let values = values.collect::<Result<Vec<_>, _>>()?;
+    let is_over_time = matches!(shape, Shape::OverTime | Shape::Durations);
+    let times = if is_over_time {
+        Times::Buckets
+    } else {
+        Times::Whole
+    };
+    let (wanted, is_long) = measures::in_frame(frame, &conditions, &values, times);
+    let rows = match shape {
+        _ if !(may_read && is_long) => None,
+        Shape::Durations => summaries::REQUESTS.read(&wanted),
+        _ => wanted.counts(),
+    };
+    let (time, band) = match &rows {
+        Some(rows) => (format!("to_timestamp_micros({})", rows.micros), rows.key),
+        None => ("timestamp".to_owned(), summaries::POWER_OF_TWO),
+    };
+    let rows = rows.unwrap_or_else(|| wanted.events());
+    let (count, from, keys) = (rows.count(), &rows.from, query.by.len());
     let time = format!(
-        "date_bin(INTERVAL '{} seconds', timestamp) AS time",
-        step_ms / 1000
+        "date_bin(INTERVAL '{} seconds', {time}) AS time",
+        frame.step_ms / 1000
     );
+    let columns = named(&query.by, &values);
     Ok(match shape {
         Shape::Durations => format!(
-            "SELECT time, power(2.0, band) AS le, value FROM (SELECT {time}, ceil(log2(duration_ms)) AS band, \
-             count(*) AS value FROM {events} AND duration_ms > 0 GROUP BY 1, 2)"
+            "SELECT time, power(2.0, band) AS le, value FROM (SELECT {time}, {band} AS band, {count} AS value \
+             FROM {from} GROUP BY 1, 2) WHERE band IS NOT NULL"
         ),
         Shape::OverTime => format!(
-            "SELECT {time}, {columns}count(*) AS value FROM {events}{}",
-            grouping(by.len() + 1)
+            "SELECT {time}, {columns}{count} AS value FROM {from}{}",
+            grouping(keys + 1)
         ),
         _ => format!(
-            "SELECT {columns}count(*) AS value FROM {events}{}",
-            grouping(by.len())
+            "SELECT {columns}{count} AS value FROM {from}{}",
+            grouping(keys)
         ),
     })
 }
@@ -220,8 +240,8 @@ impl Service {
                     .await;
             }
             QueryKind::Search => {
-                let sql = counting(caller, &query.by, &filters, shape, frame.step_ms)?;
-                let found = self.series_of_sql(caller, &sql, frame, bounds).await?;
+                let sql = |may_read| counting(query, frame, shape, may_read);
+                let found = self.series_of_either(caller, sql, frame, bounds).await?;
                 let step_ms = if is_over_time { frame.step_ms } else { 0 };
                 return Ok(Found { step_ms, ..found });
             }
@@ -296,15 +316,34 @@ impl Service {
         times: Times,
         bounds: Bounds,
     ) -> Result<Found, Refusal> {
-        let sql = measures::statement(measure, query.search(), &query.by, frame, times);
-        let sql = sql.map_err(|error| Failures::of(caller).query(&error))?;
-        let found = self.series_of_sql(caller, &sql, frame, bounds).await?;
+        let sql = |may_read| {
+            measures::statement(measure, query.search(), &query.by, frame, times, may_read)
+        };
+        let found = self.series_of_either(caller, sql, frame, bounds).await?;
         let step_ms = if matches!(times, Times::Whole) {
             0
         } else {
             frame.step_ms
         };
         Ok(Found { step_ms, ..found })
+    }
+
+    /// Runs the statement that may read a summary, and the one that does not if that is too large.
+    async fn series_of_either(
+        &self,
+        caller: &Caller,
+        sql: impl Fn(bool) -> Result<String, QueryError>,
+        frame: &Frame,
+        bounds: Bounds,
+    ) -> Result<Found, Refusal> {
+        let sql = |may_read| sql(may_read).map_err(|error| Failures::of(caller).query(&error));
+        let (first, second) = (sql(true)?, sql(false)?);
+        match Box::pin(self.series_of_sql(caller, &first, frame, bounds)).await {
+            Err(Refusal::Overloaded { .. }) if first != second => {
+                Box::pin(self.series_of_sql(caller, &second, frame, bounds)).await
+            }
+            found => found,
+        }
     }
 
     pub(super) async fn series_of_sql(

@@ -130,7 +130,8 @@ impl Service {
         names: Names,
         encode: impl FnOnce(Vec<Name>) -> Result<Vec<u8>, Refusal> + Send + 'static,
     ) -> Result<Bytes, Refusal> {
-        let sql = names.sql(&criteria.scope().map_err(refusal)?);
+        let sql =
+            watershed_reports::names::span_names_sql(names, &criteria.scope().map_err(refusal)?);
         let mut reading = Reading::new(self, caller);
         let rows = reading.table(Some(sql)).await?;
         reading.respond(move || encode(Names::read(&rows)))

@@ -52,6 +52,8 @@ const SUMMARIES: &[Case] = &[
     ("/v1/errors/$fingerprint?$day", "$trace"),
     (r#"/v1/facets {"from": "$from", "to": "$to", "bucket_ms": 1800000, "filters": ["true"],
         "fields": ["event_type", "service_name", "outcome", "log_level", "event_name"]}"#, "web"),
+    ("/v1/histogram?$day&q=is_log:true&by=level&bucket_ms=1800000", "info"),
+    ("/v1/logs/patterns?$day&sample=true", "loaded cart"),
     ("/jaeger/api/services", "web"),
     ("/jaeger/api/services/web/operations", "GET /"),
     ("/jaeger/api/operations?service=web", "GET /"),
@@ -63,7 +65,6 @@ const SUMMARIES: &[Case] = &[
 const SAMPLES: &[Case] = &[
     ("/v1/services/map?$day", "postgresql"),
     ("/jaeger/api/dependencies?endTs=$to_ms&lookback=86400000", "web"),
-    ("/v1/logs/patterns?$day&sample=true", "loaded cart"),
     ("/v1/outliers?$day&q=duration_ms:*&selection=duration_ms:%3E1s&sample=true", "LockError"),
     ("/v1/fields?$day", "attributes.replica"),
     ("/v1/usage/largest", "attributes.replica"),

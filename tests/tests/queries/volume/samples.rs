@@ -91,7 +91,8 @@ fn check_samples(shop: &Shop) {
         shop.json(PATTERNS),
         shop.json("/v1/usage/largest"),
     );
-    for response in [&map, &patterns, &largest] {
+    assert!(!patterns.to_string().contains("theirs"), "{patterns}");
+    for response in [&map, &largest] {
         assert!(
             response["share"].as_f64().expect("a share") < 0.5,
             "{response}"
@@ -107,8 +108,8 @@ fn check_samples(shop: &Shop) {
         assert_near(&entry(&map["edges"], "to", to)["calls"], calls, tolerance);
     }
     let loaded = entry(&patterns["patterns"], "template", "loaded");
-    assert_near(&loaded["count"], 3 * visits, 0.1);
-    assert_near(&loaded["trend"][17], 3 * VISITS_PER_HOUR * 24 / 30, 0.3);
+    assert_eq!(loaded["count"], 3 * visits);
+    assert_near(&loaded["trend"][17], 3 * VISITS_PER_HOUR * 24 / 30, 0.05);
     assert_ne!(loaded["example"], loaded["template"]);
     assert_eq!(
         entry(&patterns["patterns"], "template", "lost")["count"],

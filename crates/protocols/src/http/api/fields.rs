@@ -1,12 +1,14 @@
-//! The columns and functions that queries can use, and the frequent values of fields.
+//! The columns and functions that queries can use, the frequent values of fields, and histograms.
 
 use std::collections::BTreeSet;
 
 use axum::extract::State;
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use watershed_schema::{COMPUTED, Column, Kind};
-use watershed_service::{FacetsRequest, FacetsResponse, JsonPathsRequest};
+use watershed_service::{
+    FacetsRequest, FacetsResponse, HistogramCell, HistogramKey, JsonPathsRequest, TimeRange,
+};
 
 use crate::http::answer::Json;
 use crate::http::openapi::{Route, get, post, tagged};
@@ -22,8 +24,47 @@ pub(super) fn routes() -> Vec<Route> {
             .named("countFacets", "Count the frequent values of fields")
             .about("One scan counts all fields and the histogram. Without a range, it covers all time.")
             .example_body(r#"{"fields": ["service_name"], "since": "15m", "bucket_ms": 60000}"#),
+        get("/v1/histogram", histogram)
+            .named("countOverTime", "Count events over time, by level or by duration")
+            .about("The default range is the last hour.")
+            .example_query("q=is_log:true&by=level&bucket_ms=60000&since=1h"),
     ];
     tagged("Query", routes)
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct HistogramOptions {
+    /// A search (`docs/reference/search.md`).
+    #[serde(default)]
+    q: String,
+    by: HistogramKey,
+    /// The width of the buckets, of which there may be 1 000.
+    bucket_ms: u64,
+    #[serde(default)]
+    since: String,
+    #[serde(default)]
+    from: String,
+    #[serde(default)]
+    to: String,
+    #[serde(default)]
+    timezone: String,
+}
+
+async fn histogram(
+    State(Context { service, .. }): State<Context>,
+    InQuery(asked): InQuery<HistogramOptions>,
+    caller: Authenticated,
+) -> Result<Json<Vec<HistogramCell>>, ApiError> {
+    let range = TimeRange::of(&asked.since, &asked.from, &asked.to, &asked.timezone)?;
+    let (selection, bucket_ms) = (range.selection(asked.q)?, asked.bucket_ms);
+    let cells = service.histogram(
+        &caller,
+        &selection,
+        asked.by,
+        bucket_ms.try_into().unwrap_or(i64::MAX),
+    );
+    Ok(Json(cells.await?))
 }
 
 #[derive(Serialize, JsonSchema)]

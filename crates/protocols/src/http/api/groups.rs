@@ -61,7 +61,7 @@ struct Options {
     persons: Option<bool>,
     /// `true` moves the range to the last occurrence and drops the search, if the group has no event otherwise.
     last: Option<bool>,
-    /// `true` estimates the counts from a sample if there are more than about a million lines.
+    /// `true` estimates the trends of a long range, which is much faster. Counts are exact.
     sample: Option<bool>,
 }
 

@@ -1,6 +1,7 @@
 //! The states of the built-in views, and the report of errors over them.
 
 mod details;
+mod summaries;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use watershed_lake::storage::Files;
 use watershed_lake::{CompactionLimits, DeleteFilter};
 use watershed_query::{Engine, Limits, Listing, Optimization, SpillSettings, WorkAhead};
 use watershed_reports::errors::Marks;
-use watershed_reports::{Reader, Selection, prepared, time};
+use watershed_reports::{Reader, Selection, time};
 use watershed_schema::{BatchBuilder, Column, DAY_US, Epoch, Placeholders, TenantId};
 
 use super::cold::{Cold, HOUR_US, LIMITS, SHARD, disk_cache, open_with, trace};
@@ -73,7 +74,8 @@ impl Shop {
 
     async fn prepare(&mut self, end_us: i64) {
         let mut work = WorkAhead::new(&self.restart().await, Duration::ZERO);
-        let statements = prepared::statements(end_us, &Placeholders::default()).expect("valid");
+        let statements = watershed_reports::summaries::statements(end_us, &Placeholders::default())
+            .expect("valid");
         let rounds = async {
             while !work
                 .for_views(&tenants(), &statements, end_us)

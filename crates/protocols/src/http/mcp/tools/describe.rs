@@ -121,7 +121,7 @@ async fn metrics(call: &Call, times: &Times, page: (usize, usize)) -> Outcome {
 }
 
 /// The types of the events, each with its most frequent services and names.
-async fn types(call: &Call, condition: &str) -> Result<Vec<Value>, Refusal> {
+async fn types(call: &Call, query: &str, times: &Times) -> Result<Vec<Value>, Refusal> {
     let sql = format!(
         "SELECT event_type, part, left(name, 100) AS name, events, newest FROM (
            SELECT *, row_number() OVER (PARTITION BY event_type, part ORDER BY events DESC, name) AS place,
@@ -131,7 +131,7 @@ async fn types(call: &Call, condition: &str) -> Result<Vec<Value>, Refusal> {
              FROM ({}) GROUP BY GROUPING SETS ((event_type), (event_type, service_name), (event_type, event_name)))
            WHERE name IS NOT NULL OR part = {OF_TYPE})
          WHERE place <= {NAMES_MAX} + 1 ORDER BY total DESC, event_type, place, part LIMIT {}",
-        names_sql(condition),
+        names_sql(&times.condition(""), query).map_err(|error| Refusal::Invalid(error.to_string()))?,
         TYPES_MAX * (2 * NAMES_MAX + 3)
     );
     let (rows, mut types) = (select(call, sql).await?, Vec::new());
@@ -164,7 +164,7 @@ async fn types(call: &Call, condition: &str) -> Result<Vec<Value>, Refusal> {
 async fn overview(call: &Call, query: &str, times: &Times, page: (usize, usize)) -> Outcome {
     let condition = times.condition(query);
     let (mut lines, mut selections) = (Vec::new(), Vec::new());
-    for kind in types(call, &condition).await? {
+    for kind in types(call, query, times).await? {
         let name = literal(kind["event_type"].as_str().unwrap_or_default());
         let newest = format!(
             "{condition} AND event_type = {name} ORDER BY timestamp DESC, _shard DESC, _seq DESC LIMIT {SAMPLE_EVENTS}"

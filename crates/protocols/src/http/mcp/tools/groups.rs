@@ -105,7 +105,7 @@ pub(super) struct Patterns {
     /// A search that the logs must match, such as: level:>=warn
     #[serde(default)]
     query: String,
-    /// Estimates large counts from a sample, which is much faster.
+    /// Estimates the trends of a long range, which is much faster. Counts are exact.
     #[serde(default)]
     sample: bool,
     #[serde(flatten)]
@@ -125,12 +125,6 @@ impl Tool for Patterns {
         let patterns = serde_json::to_value(patterns).map_err(internal)?;
         let parameters = times.and(&[("tab", "patterns"), ("q", &self.query)]);
         let mut report = Report::new(call.link("logs", &parameters));
-        if let Some(share @ ..1.0) = patterns["share"].as_f64() {
-            report.note(format!(
-                "Counts are estimated from {:.2} % of the lines.",
-                100.0 * share
-            ));
-        }
         if !list(&mut report, patterns, "patterns", page, &times) {
             explain_search(&mut report, call, &times, "is_log:true", &self.query).await;
             explain_empty(&mut report, call, Population::LOG_LINES).await;

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use watershed_query::{Engine, Limits};
 use watershed_reports::errors::Marks;
 use watershed_reports::people::PersonsWanted;
-use watershed_reports::prepared;
+use watershed_reports::summaries;
 use watershed_schema::{BatchBuilder, Column, Placeholders, TenantId};
 
 use super::{END_US, HOUR_US, Hot, LIMITS, SHARD, Shop, TRACES, groups, reader, selection, trace};
@@ -114,9 +114,12 @@ async fn vitals_whose_labels_do_not_fit_into_memory_are_counted() {
         };
         reader(&Engine::new(Arc::clone(&hot) as _, None, limits))
     });
-    let statements = prepared::statements(END_US, &Placeholders::default()).unwrap();
+    let statements = summaries::statements(END_US, &Placeholders::default()).unwrap();
     let packed = statements.iter().find(|sql| sql.contains("_final_vitals"));
-    let count = format!("SELECT count(*) AS n FROM ({})", packed.unwrap());
+    let count = format!(
+        "SELECT count(*) AS n FROM (SELECT unnest(finals) FROM ({}))",
+        packed.unwrap()
+    );
     assert!(small.select::<Value>(count.clone()).await.is_err());
     assert_eq!(large.select::<Value>(count).await.unwrap()[0]["n"], 20_000);
 
