@@ -114,7 +114,7 @@ test("slow figures show those of the newest events first, and keep them when the
       if (location.origin !== origin) return;
       window.fetch = async (url, init) => {
         const text = `${decodeURIComponent(`${url}`)} ${init?.body}`;
-        const isCount = /v1\/(facets|errors)|count\(\*\)/.test(text) && !text.includes("persons=true");
+        const isCount = /v1\/(facets|histogram|errors)|count\(\*\)/.test(text) && !text.includes("persons=true");
         if (!isCount || !text.includes(from) || new Headers(init?.headers).get("prefer") !== "progress")
           return real(url, init);
         const lines = new ReadableStream({
