@@ -1,4 +1,4 @@
-/** @file Access logs and cursors after an upgrade from release 0.1.4, whose binary RELEASED_BINARY names. */
+/** @file Access logs, stack traces and cursors after an upgrade from release 0.1.4, whose binary RELEASED_BINARY names. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -21,13 +21,19 @@ async function post(server, tenant, path, body, type = "application/x-protobuf")
   assert(response.ok, await response.text());
 }
 
-/** Sends what Traefik sent for three requests, and a line of the application with its status in an attribute. @param {Server} server @param {string} tenant */
+/** Sends what Traefik sent for three requests, and lines of the application: with its status in an attribute, and with stack traces. @param {Server} server @param {string} tenant */
 async function sendTraefik(server, tenant) {
   await post(server, tenant, "traces", recorded("traefik-spans.pb"));
   await post(server, tenant, "logs", recorded("traefik-logs.pb"));
   const attributes = [{ key: "http.response.status_code", value: { intValue: 200 } }];
   const escaped = JSON.stringify({ log: `${recorded("nginx.log")}`.split("\n")[1] }).replaceAll("/pay", "\\/p\\u0061y");
   const logRecords = [{ body: { stringValue: "served" }, attributes }, { body: { stringValue: escaped } }];
+  const traceback = 'Traceback (most recent call last):\n  File "shop.py", line 7, in buy\n    cart[0]\nKeyError: 0';
+  const sent = [{ key: "exception.type", value: { stringValue: "KeyError" } }];
+  logRecords.push(
+    { body: { stringValue: traceback } },
+    { body: { stringValue: `sent\n${traceback}` }, attributes: sent },
+  );
   await clientOf(server, tenant, admin_key).json("logs", { resourceLogs: [{ scopeLogs: [{ logRecords }] }] });
 }
 
@@ -42,10 +48,14 @@ async function stored(server, tenant) {
 const SEARCHES = [
   ...["http_path:/pay", "http_status:200", "http_status:5xx OR http_method:GET", "route:/pay", "duration:<1h"],
   ...["status_code:*", "http_user_agent:curl*", "is_crawler:true", "is_error:true", "/pay", "word:pay"],
+  ...["error_type:KeyError", "error_stack:* OR error_fingerprint:*"],
 ];
 const RULES = [
   ...SEARCHES.map((where) => ({ where, drop: true })),
-  ...["http_status:200", "-http_status:5xx", "is_crawler:false"].map((where) => ({ where, sample: 0.000001 })),
+  ...["http_status:200", "-http_status:5xx", "is_crawler:false", "-error_type:*"].map((where) => ({
+    where,
+    sample: 0.000001,
+  })),
 ];
 
 /** @param {Server} server @param {string} tenant @param {string} search */
@@ -81,7 +91,7 @@ test("a search by status finds the lines of access logs, and their requests coun
   const client = clientOf(server, "found", admin_key);
   await sendTraefik(server, "found");
   const figures = `SELECT count(*) FILTER (WHERE is_request) AS requests, count(*) FILTER (WHERE is_product_event) AS views,
-    count(error_fingerprint) AS exceptions, count(*) FILTER (WHERE is_error) AS errors FROM events`;
+    count(error_fingerprint) FILTER (WHERE http_status IS NOT NULL) AS exceptions, count(*) FILTER (WHERE is_error) AS errors FROM events`;
   assert.deepEqual(await client.sql(figures), await clientOf(server, "plain", admin_key).sql(figures));
   assert.equal((await client.sql(figures))[0].requests, 3);
   await post(server, "found", "logs?service=traefik", recorded("traefik-json.log"), "application/x-ndjson");

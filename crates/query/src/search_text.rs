@@ -11,6 +11,7 @@ mod field;
 mod parse;
 mod purpose;
 mod text;
+mod traceback;
 
 use std::collections::BTreeMap;
 

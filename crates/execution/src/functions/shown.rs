@@ -16,7 +16,7 @@ use watershed_schema::Column;
 use super::{contains, has_word, pattern, visitor};
 use crate::runtime::check_cancelled;
 
-/// `_shows(text, 'column', 'mode', 'pattern')`: whether a value of this column meets a [`Test`]. For
+/// `_shows(text, 'column', 'mode', 'pattern')`: whether a value of this column meets a `Test`. For
 /// `db_after`, a fifth argument is `db_before`.
 pub const SHOWS: &str = "_shows";
 /// The key of the value in a result of [`IN_ANY_CASE`].

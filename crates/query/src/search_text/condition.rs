@@ -10,7 +10,7 @@ use watershed_schema::{Column, Kind};
 use super::field::{Field, TEMPLATE_FIELD, is_known, is_message, is_word};
 use super::parse::{Node, Term};
 use super::text::{self, pattern};
-use super::{Mistake, Reading, access_log};
+use super::{Mistake, Reading, access_log, traceback};
 use crate::fingerprint::joined_value_sql;
 use crate::functions::shown::SHOWN_PATH;
 
@@ -113,7 +113,7 @@ fn of_term(term: &Term<'_>, reading: Reading) -> Result<String, Mistake> {
     };
     let sql = any_of(other.into_iter().chain([(field, value)]), term, reading)?;
     Ok(match reading {
-        Reading::Stored => access_log::hidden(column, sql),
+        Reading::Stored => traceback::hidden(column, access_log::hidden(column, sql)),
         Reading::Shown => sql,
     })
 }
@@ -165,10 +165,17 @@ fn one_list(nodes: &[Node<'_>], reading: Reading) -> Option<String> {
             Reading::Shown => (field, None),
         };
         for field in other.map(|(other, _)| other).into_iter().chain([field]) {
-            lists.entry(field.sql()).or_default().push(literal(&value));
+            let list = lists.entry((field.column, field.sql()));
+            list.or_default().push(literal(&value));
         }
     }
-    let any = (lists.iter()).map(|(sql, values)| format!("{sql} IN ({})", values.join(", ")));
+    let any = lists.iter().map(|((column, sql), values)| {
+        let condition = format!("{sql} IN ({})", values.join(", "));
+        match reading {
+            Reading::Stored => traceback::hidden(column, condition),
+            Reading::Shown => condition,
+        }
+    });
     Some(Vec::from_iter(any).join(" OR "))
 }
 
