@@ -24,6 +24,8 @@ const DEADLINE: Duration = Duration::from_secs(10);
 const PAUSE_FACTOR: u32 = 9;
 /// A pause can end after each such time.
 const IDLE_CHECK: Duration = Duration::from_secs(1);
+/// Work that always exceeds its deadline must not take a whole core for ever.
+const HURRIED_ROUNDS_MAX: u32 = 100;
 /// An aggregate that was used within this many intervals is left to its user.
 const IDLE_INTERVALS: u32 = 3;
 /// An older file starts no work for the built-in views.
@@ -47,6 +49,8 @@ pub struct WorkAhead {
     /// The engine of the clients' queries.
     clients: Engine,
     interval: Duration,
+    /// The rounds in a row that have left work.
+    rounds_behind: u32,
     records: HashMap<TenantId, Records>,
 }
 
@@ -61,14 +65,16 @@ impl WorkAhead {
             engine: engine.with_spill_deadline(DEADLINE),
             clients,
             interval,
+            rounds_behind: 0,
             records: HashMap::new(),
         }
     }
 
-    /// Whether no query of a client is running.
+    /// Whether it may go on without a pause, because no query of a client is running.
     #[must_use]
     pub fn is_idle(&self) -> bool {
         self.clients.slots.available_permits() == self.clients.concurrency
+            && self.rounds_behind < HURRIED_ROUNDS_MAX
     }
 
     /// A round for the aggregates that are in use.
@@ -167,6 +173,7 @@ impl WorkAhead {
             errors.extend(self.paced(indexes, true).await.err());
         }
         let is_done = errors.is_empty();
+        self.rounds_behind = self.rounds_behind.saturating_add(1) * u32::from(!is_done);
         let failure = errors
             .into_iter()
             .find(|error| error.kind() != ErrorKind::DeadlineExceeded);
