@@ -38,8 +38,9 @@ struct HistogramOptions {
     /// A search (`docs/reference/search.md`).
     #[serde(default)]
     q: String,
+    /// Required: `level` or `duration`.
     by: HistogramKey,
-    /// The width of the buckets, of which there may be 1 000.
+    /// Required: the width of the buckets, of which there may be 1 000.
     bucket_ms: u64,
     #[serde(default)]
     since: String,
