@@ -24,7 +24,7 @@ const DEADLINE: Duration = Duration::from_secs(10);
 const PAUSE_FACTOR: u32 = 9;
 /// A pause can end after each such time.
 const IDLE_CHECK: Duration = Duration::from_secs(1);
-/// Work that always exceeds its deadline must not take a whole core for ever.
+/// Work that always exceeds its deadline must not take a whole core indefinitely.
 const HURRIED_ROUNDS_MAX: u32 = 100;
 /// An aggregate that was used within this many intervals is left to its user.
 const IDLE_INTERVALS: u32 = 3;

@@ -38,7 +38,7 @@ const NEED_CHROMIUM: &str = "test(#console::*)
     | test(=senders::libraries::web_sdk_packed_rrweb_and_analytics_js_send_from_another_origin)
     | test(=reading::stream::long::a_browser_that_loses_the_network_comes_back_and_misses_nothing)";
 const NEED_ENGINES: &str = "test(#console::long::firefox::*) | test(#console::long::webkit::*)
-    | test(#console::long::*engines) | test(=console::long::drills)";
+    | test(=console::long::engines) | test(=console::long::bugs_engines) | test(=console::long::drills)";
 const NEED_POSTGRESQL: &str = "test(#access::channel_binding::*) | test(#senders::databases::*)
     | test(#ingest::long::shop::*) | test(#ingest::long::debezium::*) | test(#ingest::postgres::*)
     | test(#ingest::pump::*) | test(#reading::postgres::*)
