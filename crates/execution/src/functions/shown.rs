@@ -16,8 +16,8 @@ use watershed_schema::Column;
 use super::{contains, has_word, pattern, visitor};
 use crate::runtime::check_cancelled;
 
-/// `_shows(text, 'column', 'mode', 'pattern')`: whether a value of this column meets a `Test`. For
-/// `db_after`, a fifth argument is `db_before`.
+/// `_shows(text, 'column mode pattern')`: whether a value of this column meets a `Test`. For `db_after`, a third
+/// argument is `db_before`. A search has many calls, and each further constant would slow its planning.
 pub const SHOWS: &str = "_shows";
 /// The key of the value in a result of [`IN_ANY_CASE`].
 pub const FOUND_KEY: &str = "v";
@@ -53,7 +53,9 @@ pub fn outer_words(text: &str) -> Vec<String> {
 
 impl<'a> Test<'a> {
     /// The mode is `like`, `ilike`, or `word` for an `ilike` of a part that begins and ends with whole words.
-    pub(crate) fn of(column: &str, mode: &str, pattern: &'a str) -> Option<Self> {
+    pub(crate) fn of(text: &'a str) -> Option<Self> {
+        let (column, rest) = text.split_once(' ')?;
+        let (mode, pattern) = rest.split_once(' ')?;
         let (operator, words) = match mode {
             "like" => (Operator::LikeMatch, Vec::new()),
             "ilike" => (Operator::ILikeMatch, Vec::new()),
@@ -205,7 +207,7 @@ pub(super) struct Shows(Signature);
 impl Default for Shows {
     fn default() -> Self {
         let texts = |count| datafusion::logical_expr::TypeSignature::Exact(vec![Utf8; count]);
-        let any = vec![texts(4), texts(5)];
+        let any = vec![texts(2), texts(3)];
         Self(Signature::one_of(any, Volatility::Immutable))
     }
 }
@@ -224,15 +226,14 @@ impl ScalarUDFImpl for Shows {
     }
 
     fn invoke_with_args(&self, call: ScalarFunctionArgs) -> Result<ColumnarValue> {
-        let constant = |at: usize| match call.args.get(at)? {
-            ColumnarValue::Scalar(value) => value.try_as_str()?,
+        let test = match &call.args[1] {
+            ColumnarValue::Scalar(text) => text.try_as_str().flatten().and_then(Test::of),
             ColumnarValue::Array(_) => None,
         };
-        let test = (|| Test::of(constant(1)?, constant(2)?, constant(3)?))();
         let Some(test) = test else {
-            return exec_err!("{SHOWS}: takes a column, a mode and a pattern as constants");
+            return exec_err!("{SHOWS}: takes a column, a mode and a pattern as one constant");
         };
-        let values = Vec::from_iter(call.args.iter().step_by(4).cloned());
+        let values = Vec::from_iter(call.args.iter().step_by(2).cloned());
         let values = ColumnarValue::values_to_arrays(&values)?;
         if values[0].null_count() == values[0].len() {
             return Ok(ScalarValue::Boolean(None).into());

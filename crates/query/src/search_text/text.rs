@@ -34,14 +34,16 @@ pub(super) fn pattern(text: &str, is_quoted: bool) -> String {
 
 /// `mode` is one of those of [`SHOWS`].
 fn in_column(column: Column, mode: &str, pattern: &str, reading: Reading) -> String {
-    let (name, pattern) = (column.name(), literal(pattern));
+    let name = column.name();
+    let (test, pattern) = (
+        literal(&format!("{name} {mode} {pattern}")),
+        literal(pattern),
+    );
     match (reading, column) {
         (Reading::Stored, _) if mode == "like" => format!("{name} LIKE {pattern}"),
         (Reading::Stored, _) => access_log::hidden(name, format!("{name} ILIKE {pattern}")),
-        (_, Column::DbAfter) => {
-            format!("{SHOWS}({name}, '{name}', '{mode}', {pattern}, db_before)")
-        }
-        _ => format!("{SHOWS}({name}, '{name}', '{mode}', {pattern})"),
+        (_, Column::DbAfter) => format!("{SHOWS}({name}, {test}, db_before)"),
+        _ => format!("{SHOWS}({name}, {test})"),
     }
 }
 

@@ -92,8 +92,8 @@ fn within(condition: &Expr, depth_max: usize) -> Option<WordCondition> {
 }
 
 fn of_words(condition: &Expr, depth_max: usize) -> Option<WordCondition> {
-    if let Some([text, name, mode, pattern, before @ ..]) = arguments(condition, SHOWS) {
-        let test = Test::of(constant(name)?, constant(mode)?, constant(pattern)?)?;
+    if let Some([text, test, before @ ..]) = arguments(condition, SHOWS) {
+        let test = Test::of(constant(test)?)?;
         let is_plain =
             column(text) == Some(test.column) && before.iter().all(|it| it.is::<ColumnExpr>());
         let is_quick = test.pattern.len() <= PATTERN_BYTES_MAX && !test.is_slow();
