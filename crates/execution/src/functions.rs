@@ -39,7 +39,10 @@ use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
 use datafusion::prelude::SessionContext;
 
 pub use cohort_retention::{CohortRetention, CohortRule};
-pub use grouping::{CHOSEN_FINGERPRINT, EARLIER_FINGERPRINT, EARLIER_TEMPLATE, LOG_TEMPLATE};
+pub use grouping::{
+    CALLED_HOST, CHOSEN_FINGERPRINT, EARLIER_FINGERPRINT, EARLIER_TEMPLATE, LOG_TEMPLATE,
+    STATEMENT_TEMPLATE,
+};
 pub use internal::{Internal, map_values};
 pub use spans::{SPAN_KIND, SPAN_WEIGHT};
 use visitor::URL_PARAMETER;
@@ -116,6 +119,8 @@ static SCALARS: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
         &grouping::EXCEPTION_FINGERPRINT,
         &grouping::EXCEPTION_CULPRIT,
         &LOG_TEMPLATE,
+        &STATEMENT_TEMPLATE,
+        &CALLED_HOST,
     ];
     let others = [
         has_word::function(),
@@ -135,7 +140,8 @@ static AGGREGATES: LazyLock<Vec<Arc<AggregateUDF>>> = LazyLock::new(|| {
     let mut all = SessionStateDefaults::default_aggregate_functions();
     all.push(Arc::new(crate::upstream::percentile_groups::function()));
     all.extend(value_counts::functions().map(Arc::new));
-    all.extend([error_reports::function(), final_vitals::function()].map(Arc::new));
+    all.extend(error_reports::functions().map(Arc::new));
+    all.push(Arc::new(final_vitals::function()));
     all.extend(spans::aggregates().map(Arc::new));
     all.extend(
         [&EXACT_SUM, &WINDOW_FUNNEL, &COHORT_RETENTION].map(|function| Arc::clone(function)),

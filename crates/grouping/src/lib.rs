@@ -1,4 +1,4 @@
-//! Groups exceptions by their stack traces, and log messages by their templates.
+//! Groups exceptions by their stack traces, and log messages and statements by their templates.
 //!
 //! **Invariant:** every result depends only on the arguments. Fingerprints are a released interface: a
 //! new rule applies only under a new variant of `Rules`, and leaves the keys of other errors as they
@@ -16,6 +16,7 @@ mod message;
 mod patterns;
 mod raised;
 mod stack;
+mod statement;
 mod template;
 mod traceback;
 mod unspaced;
@@ -27,6 +28,7 @@ pub use fingerprint::{
 };
 pub use patterns::{Pattern, patterns};
 pub use stack::{CODE_PREFIX, frame_mark, is_library_path, short_type, without_mark};
+pub use statement::write_statement_template;
 pub use template::{write_earlier_template, write_template};
 pub use traceback::{Traceback, traceback};
 

@@ -79,4 +79,14 @@ pub const COMPUTED: &[Computed] = &[
         Kind::Text,
         "the attribute http.route, or else http_path with :id in place of each id",
     ),
+    column(
+        "db_template",
+        Kind::Text,
+        "of a span that calls a database: its statement without values and lists of columns, or else its name",
+    ),
+    column(
+        "called_host",
+        Kind::Text,
+        "of a client span that calls no database or queue: the host and port of http_url, or else http_host",
+    ),
 ];

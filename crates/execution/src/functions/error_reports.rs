@@ -61,7 +61,8 @@ fn ordered_hash(id: &str) -> u64 {
 
 /// Takes the fields of an [`Entry`]. The description is a list: the fingerprint, the kind of a span,
 /// the culprit, the precedence, and any further texts. Rows without a fingerprint are left out.
-pub(super) fn function() -> AggregateUDF {
+/// `_all_error_reports` joins its results into one.
+pub(super) fn functions() -> [AggregateUDF; 2] {
     let takes = vec![
         Utf8,
         Utf8,
@@ -73,15 +74,21 @@ pub(super) fn function() -> AggregateUDF {
         DataType::new_list(Utf8, true),
     ];
     let start = |_: AccumulatorArgs<'_>| Ok(Box::<Reports>::default() as Box<dyn Accumulator>);
-    let (returns, state) = (Arc::new(Binary), Arc::new(vec![Binary]));
-    create_udaf(
-        "_error_reports",
-        takes,
-        returns,
-        Volatility::Immutable,
-        Arc::new(start),
-        state,
-    )
+    [
+        ("_error_reports", takes),
+        ("_all_error_reports", vec![Binary]),
+    ]
+    .map(|(name, takes)| {
+        let (returns, state) = (Arc::new(Binary), Arc::new(vec![Binary]));
+        create_udaf(
+            name,
+            takes,
+            returns,
+            Volatility::Immutable,
+            Arc::new(start),
+            state,
+        )
+    })
 }
 
 /// Distinct texts, numbered in the order of their arrival.
@@ -134,6 +141,9 @@ pub(super) fn text(texts: &StringArray, row: usize) -> Option<&str> {
 
 impl Accumulator for Reports {
     fn update_batch(&mut self, columns: &[ArrayRef]) -> Result<()> {
+        if columns.len() == 1 {
+            return self.merge_batch(columns);
+        }
         let [scopes, ids, reporters, spans, messages] =
             [0, 1, 2, 3, 6].map(|at| columns[at].as_string::<i32>());
         let [starts, ends] = [4, 5].map(|at| columns[at].as_primitive::<Int64Type>());

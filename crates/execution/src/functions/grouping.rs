@@ -1,4 +1,4 @@
-//! `exception_fingerprint`, `exception_culprit` and `log_template`.
+//! `exception_fingerprint`, `exception_culprit`, and the templates of lines and statements.
 
 use std::sync::{Arc, LazyLock};
 
@@ -8,8 +8,10 @@ use datafusion::common::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarUDF, Volatility, create_udf};
 use watershed_grouping::{
     EARLIER_RELEASES, chosen_fingerprint, culprit, earlier_fingerprint, fingerprint, has_joined,
-    write_earlier_template, write_template,
+    write_earlier_template, write_statement_template, write_template,
 };
+
+const HOST_BYTES_MAX: usize = 300;
 
 /// Takes the type, the message and the stack trace.
 pub(super) static EXCEPTION_FINGERPRINT: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
@@ -73,6 +75,26 @@ pub static LOG_TEMPLATE: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
     function("log_template", |[message], out| {
         write_template(message, out);
         true
+    })
+});
+/// Takes the statement and the database system.
+pub static STATEMENT_TEMPLATE: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
+    function("_statement_template", |[statement, system], out| {
+        write_statement_template(statement, system, out);
+        !out.is_empty()
+    })
+});
+/// Takes a URL, and the host for one that has none.
+pub static CALLED_HOST: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| {
+    function("_called_host", |[url, host], out| {
+        let rest = url
+            .split_once("//")
+            .filter(|(scheme, _)| !scheme.contains('/'));
+        let authority = rest.and_then(|(_, rest)| rest.split(['/', '?', '#']).next());
+        let own = authority.and_then(|all| all.rsplit('@').next());
+        let host = own.filter(|own| !own.is_empty()).unwrap_or(host);
+        out.push_str(&host[..host.floor_char_boundary(HOST_BYTES_MAX)]);
+        !out.is_empty()
     })
 });
 

@@ -12,7 +12,8 @@ use crate::fingerprint;
 use crate::functions::shown::SHOWN_PATH;
 use crate::functions::spans::{CLIENT, CONSUMER, IS_REQUEST, PRODUCER, SERVER};
 use crate::functions::{
-    IS_CRAWLER, JSON_GET, SPAN_KIND, SPAN_WEIGHT, URL_HOST, URL_ROUTE, USER_AGENT,
+    CALLED_HOST, IS_CRAWLER, JSON_GET, SPAN_KIND, SPAN_WEIGHT, STATEMENT_TEMPLATE, URL_HOST,
+    URL_ROUTE, USER_AGENT,
 };
 
 pub(crate) const SAMPLE_WEIGHT: &str = "sample_weight";
@@ -37,6 +38,8 @@ pub(crate) fn value(name: &str, needs: &Needs) -> Result<Option<Expr>> {
             when(column(Column::EventType).in_list(types, false), weight).otherwise(lit(1.0))?
         }
         "http_route" => http_route()?,
+        "db_template" => db_template()?,
+        "called_host" => called_host()?,
         _ => return Ok(None),
     }))
 }
@@ -50,6 +53,21 @@ fn http_route() -> Result<Expr> {
     let place = when(has_hash_path, column(Column::HttpUrl)).otherwise(column(Column::HttpPath))?;
     let named = JSON_GET.call(vec![column(Column::Attributes), lit("http.route")]);
     Ok(SHOWN_PATH.call(vec![coalesce(vec![named, URL_ROUTE.call(vec![place])])]))
+}
+
+fn db_template() -> Result<Expr> {
+    let own = STATEMENT_TEMPLATE.call([Column::DbStatement, Column::DbSystem].map(column).into());
+    let is_call = is_a(EventType::Trace).and(column(Column::DbSystem).is_not_null());
+    when(is_call, coalesce(vec![own, column(Column::EventName)])).end()
+}
+
+fn called_host() -> Result<Expr> {
+    let is_client = SPAN_KIND.call(vec![column(Column::Data)]).eq(lit(CLIENT));
+    let is_call = (is_a(EventType::Trace).and(is_client))
+        .and(column(Column::DbSystem).is_null())
+        .and(column(Column::MsgSystem).is_null());
+    let host = CALLED_HOST.call([Column::HttpUrl, Column::HttpHost].map(column).into());
+    when(is_call, host).end()
 }
 
 /// The spans that start the work of a service, by OpenTelemetry's conventions.

@@ -96,6 +96,12 @@ fn of_term(term: &Term<'_>, reading: Reading) -> Result<String, Mistake> {
     let decodes = reading == Reading::Shown && term.comparison.is_empty();
     let column = field.column;
     let (field, other) = match column {
+        // Their rules may improve, and a stored rule must not gain rows by that.
+        "db_template" | "called_host" if reading == Reading::Stored => {
+            let message =
+                "policies and deletions cannot select by it; use db_statement or http_url";
+            return Mistake::at(term.value.at, format!("{column}: {message}"));
+        }
         "is_crawler" if reading == Reading::Stored => {
             (field.read_from(access_log::is_crawler()), None)
         }
