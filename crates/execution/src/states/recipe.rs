@@ -10,7 +10,7 @@ use datafusion::datasource::memory::MemorySourceConfig;
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::{Operator, Volatility};
 use datafusion::physical_expr::aggregate::AggregateFunctionExpr;
-use datafusion::physical_expr::expressions::{BinaryExpr, Column as ColumnExpr, Literal, lit};
+use datafusion::physical_expr::expressions::{BinaryExpr, Column as ColumnExpr, lit};
 use datafusion::physical_expr::projection::ProjectionExprs;
 use datafusion::physical_expr::scalar_subquery::ScalarSubqueryExpr;
 use datafusion::physical_expr::{
@@ -27,7 +27,7 @@ use datafusion_proto::physical_plan::to_proto::{
 use datafusion_proto::protobuf::physical_expr_node::ExprType;
 use prost::Message as _;
 use watershed_lake::Pinned;
-use watershed_schema::{Column, TenantId};
+use watershed_schema::TenantId;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::times::Times;
@@ -35,6 +35,7 @@ use crate::codec::{Codec, encode};
 use crate::plans::{self, Plan};
 use crate::scan::lake::Scan;
 use crate::scan::lake::portable::{FilePart, LakeScan};
+use crate::scan::lake::words::{column, constant};
 use crate::scan::predicates::Predicates;
 use crate::{Optimization, Progress, runtime};
 
@@ -76,10 +77,10 @@ pub(super) struct Recipe {
     pub(super) tenant: TenantId,
     /// The hash of all of it, and the length of what was hashed.
     pub(super) key: (u128, usize),
-    /// The hash without `service`.
+    /// The hash without `partition`.
     pub(super) shared_key: u128,
-    /// The condition for one service, if that is the first group. One scan can then prepare all services.
-    pub(super) service: Option<Expr>,
+    /// The condition for one value of the first group. One scan can then prepare the states of all values.
+    pub(super) partition: Option<Expr>,
     /// The columns of a state.
     pub(super) schema: SchemaRef,
     scanned: SchemaRef,
@@ -111,23 +112,19 @@ impl Recipe {
             .filter(|one| !lit(true).eq(*one))
             .filter(|one| !(times.take(one) || drops_dynamic && plans::is_dynamic(one)));
         let mut conditions = Vec::from_iter(conditions.cloned());
-        let is_by_service = partial
-            .group_expr()
-            .expr()
-            .first()
-            .is_some_and(|(group, _)| is_service(group));
-        let service = conditions
+        let first = partial.group_expr().expr().first().map(|(group, _)| group);
+        let partition = conditions
             .iter()
-            .find(|one| is_by_service && service_in(one).is_some())
+            .find(|one| value_in(one, first).is_some())
             .cloned();
-        let name = service.as_ref().and_then(service_in);
-        conditions.retain(|one| name.is_none() || service_in(one) != name);
+        let name = partition.as_ref().and_then(|one| value_in(one, first));
+        conditions.retain(|one| partition.as_ref() != Some(one));
         let projection = source.projection().cloned();
         let mut recipe = Self {
             tenant: scan.tenant.clone(),
             key: (0, 0),
             shared_key: 0,
-            service: service.clone(),
+            partition: partition.clone(),
             schema: partial.schema(),
             scanned: Arc::clone(scan.config.file_schema()),
             conditions,
@@ -147,9 +144,9 @@ impl Recipe {
         Ok((recipe, times))
     }
 
-    /// The key of the same recipe with this service.
-    pub(super) fn key_for(&self, service: &str) -> u128 {
-        xxh3_128(&[&self.shared_key.to_le_bytes()[..], service.as_bytes()].concat())
+    /// The key of the same recipe with this value.
+    pub(super) fn key_for(&self, value: &str) -> u128 {
+        xxh3_128(&[&self.shared_key.to_le_bytes()[..], value.as_bytes()].concat())
     }
 
     fn description(&self, context: &TaskContext) -> Result<Vec<u8>> {
@@ -196,7 +193,12 @@ impl Recipe {
         // An engine that is compared with another one must compute its own states.
         let switches = Vec::from_iter(Optimization::ALL.iter().map(|one| runtime::is_on(*one)));
         Ok(encode(&(
-            (self.tenant.as_str(), zone, switches, self.service.is_some()),
+            (
+                self.tenant.as_str(),
+                zone,
+                switches,
+                self.partition.is_some(),
+            ),
             scan,
             steps,
             groups,
@@ -220,8 +222,9 @@ impl Recipe {
             progress: &Progress::default(),
         };
         let conditions = times.conditions(&self.scanned)?.into_iter();
-        let predicate =
-            conjunction_opt(conditions.chain(self.service.iter().chain(&self.conditions).cloned()));
+        let predicate = conjunction_opt(
+            conditions.chain(self.partition.iter().chain(&self.conditions).cloned()),
+        );
         let rows = scan.rebuild(
             &context.runtime_env(),
             parts,
@@ -272,20 +275,11 @@ fn without_aliases(expr: &Expr) -> Result<Expr> {
     Ok(nameless?.data)
 }
 
-fn is_service(expr: &Expr) -> bool {
-    expr.downcast_ref::<ColumnExpr>()
-        .is_some_and(|column| column.name() == Column::ServiceName.name())
-}
-
-/// The name in `service_name = '…'`.
-fn service_in(condition: &Expr) -> Option<&str> {
+/// The text in `column = '…'`, if that is the column of a group.
+fn value_in<'a>(condition: &'a Expr, group: Option<&Expr>) -> Option<&'a str> {
     let binary = condition.downcast_ref::<BinaryExpr>()?;
-    let name = binary
-        .right()
-        .downcast_ref::<Literal>()?
-        .value()
-        .try_as_str()?;
-    name.filter(|_| *binary.op() == Operator::Eq && is_service(binary.left()))
+    let is_group = column(binary.left())? == column(group?)?;
+    constant(binary.right()).filter(|_| is_group && *binary.op() == Operator::Eq)
 }
 
 fn varies(expr: &Expr) -> bool {

@@ -186,11 +186,11 @@ fn arguments<'a>(expr: &'a Expr, function: &str) -> Option<&'a [Expr]> {
     (call.name() == function).then(|| call.args())
 }
 
-pub(super) fn column(expr: &Expr) -> Option<Column> {
+pub(crate) fn column(expr: &Expr) -> Option<Column> {
     Column::from_name(expr.downcast_ref::<ColumnExpr>()?.name())
 }
 
-pub(super) fn constant(expr: &Expr) -> Option<&str> {
+pub(crate) fn constant(expr: &Expr) -> Option<&str> {
     match expr.downcast_ref::<Literal>()?.value() {
         ScalarValue::Utf8(text) => text.as_deref(),
         _ => None,

@@ -18,9 +18,9 @@ use crate::states::stored;
 use crate::states::times::Times;
 use crate::states::units::{Rows, Unit};
 
-/// With more services or larger states in a file, each visit computes those of its own service.
-const SERVICES_MAX: usize = 512;
-const SERVICES_BYTES_MAX: usize = 32 << 20;
+/// With more partitions or larger states in a file, each visit computes those of its own.
+const PARTITIONS_MAX: usize = 512;
+const PARTITIONS_BYTES_MAX: usize = 32 << 20;
 
 fn last_us(part: &FilePart) -> i64 {
     part.file.statistics.times_us().map_or(0, |(_, last)| last)
@@ -85,8 +85,8 @@ impl Run {
     }
 
     async fn prepare_file(self: &Arc<Self>, part: &FilePart, recent_us: i64) -> Result<()> {
-        if self.gather.recipe.service.is_some() {
-            return self.prepare_services(part).await;
+        if self.gather.recipe.partition.is_some() {
+            return self.prepare_partitions(part).await;
         }
         let (states, tenant) = (self.gather.pinned.states(), &self.gather.recipe.tenant);
         let has = |unit: &Unit| states.has(tenant, self.key(unit));
@@ -117,31 +117,31 @@ impl Run {
         Ok(())
     }
 
-    /// Keeps a state for each service of a file. Those of slices would be nearly as large as their rows.
-    async fn prepare_services(&self, part: &FilePart) -> Result<()> {
+    /// Keeps a state for each value of the first group in a file. Those of slices would be nearly as large as their rows.
+    async fn prepare_partitions(&self, part: &FilePart) -> Result<()> {
         let Gather { recipe, pinned, .. } = &*self.gather;
         let (states, file) = (pinned.states(), whole(part));
         if states.has(&recipe.tenant, self.key_in(recipe.shared_key, &file)) {
             return Ok(());
         }
-        let all = match self.of_all_services(part).await {
+        let all = match self.of_all_partitions(part).await {
             Err(error) if matches!(error.find_root(), DataFusionError::ResourcesExhausted(_)) => {
                 State::empty()
             }
             all => all?,
         };
-        let mut services = BTreeMap::<_, Vec<_>>::new();
+        let mut partitions = BTreeMap::<_, Vec<_>>::new();
         for batch in &all.batches {
             let names = batch.column(0).as_string::<i32>().iter().enumerate();
             for (row, name) in names.filter_map(|(row, name)| Some((row, name?))) {
-                services
+                partitions
                     .entry(recipe.key_for(name))
                     .or_default()
                     .push(batch.slice(row, 1));
             }
         }
         // An empty state records that the file is done.
-        let mut kept = Vec::from_iter(services.into_iter().take(SERVICES_MAX));
+        let mut kept = Vec::from_iter(partitions.into_iter().take(PARTITIONS_MAX));
         kept.push((recipe.shared_key, Vec::new()));
         for (key, rows) in kept {
             let (key, bytes) = (
@@ -158,12 +158,12 @@ impl Run {
     }
 
     /// It is empty if it is too large.
-    async fn of_all_services(&self, part: &FilePart) -> Result<State> {
+    async fn of_all_partitions(&self, part: &FilePart) -> Result<State> {
         let mut recipe = Recipe::clone(&self.gather.recipe);
-        recipe.service = None;
+        recipe.partition = None;
         let parts = std::slice::from_ref(part);
         let plan = recipe.over_rows(&self.gather.pinned, parts, Times::default(), &self.context)?;
-        Ok(match self.compute(plan, SERVICES_BYTES_MAX).await? {
+        Ok(match self.compute(plan, PARTITIONS_BYTES_MAX).await? {
             Computed::Whole(all) => all,
             Computed::TooLarge(..) => State::empty(),
         })
