@@ -297,7 +297,7 @@ def typescript(results: Json) -> str:
 
 @block
 def optimizations(results: Json) -> str:
-    cpu_ms = results["optimizations"]["cpu_ms"]
+    cpu_ms = {name: one for name, one in results["optimizations"]["cpu_ms"].items() if name != "group_by_hash"}
     rows = ([f"`{name}`", one["on"], one["off"], f"{rounded(one['off'] / one['on'])} ×"] for name, one in cpu_ms.items())
     return table("name | CPU ms with it | without | gain", rows)
 

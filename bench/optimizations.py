@@ -50,7 +50,6 @@ REQUESTS = {
     "derived_columns": f"SELECT properties.plan, count(*) {LAKE} GROUP BY 1 ORDER BY 1",
     "shared_distinct": f"SELECT count(DISTINCT actor_id) {LAKE}",
     "single_phase": FUNNEL,
-    "group_by_hash": FUNNEL,
     "substring_search": f"SELECT count(*) {LAKE} AND outcome_reason ILIKE '%Card Declined%'",
     "in_memory": f"SELECT event_name, count(*) {LAKE} GROUP BY 1 ORDER BY 1",
 }

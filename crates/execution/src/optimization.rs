@@ -58,8 +58,6 @@ optimizations! {
     SharedDistinct = "shared_distinct",
     /// Funnels are aggregated in one phase.
     SinglePhase = "single_phase",
-    /// Such a funnel compares its groups by their hashes.
-    GroupByHash = "group_by_hash",
     /// `ILIKE '%text%'` is a substring search.
     SubstringSearch = "substring_search",
     /// A query spills to disk only after it has run out of memory.

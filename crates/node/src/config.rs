@@ -50,7 +50,7 @@ pub(crate) use visitors::VisitorsConfig;
 
 const ENV_PREFIX: &str = "WATERSHED_";
 /// Earlier releases have these, so a setting may name them.
-const REMOVED_OPTIMIZATIONS: [&str; 2] = ["json_key_search", "page_search"];
+const REMOVED_OPTIMIZATIONS: [&str; 3] = ["group_by_hash", "json_key_search", "page_search"];
 /// Read by the command line and other clients, not by the server.
 const ENV_OF_CLIENT: [&str; 11] = [
     "ca_file",

@@ -3,9 +3,6 @@
 //! A funnel keeps every event, so a partial aggregate reduces nothing: it only groups the events and
 //! copies them into lists.
 
-pub mod by_hash;
-mod groups;
-
 use std::sync::Arc;
 
 use datafusion::common::Result;
@@ -56,14 +53,14 @@ fn apply(plan: Plan) -> Result<Plan> {
 
 /// Both phases of `partial` as one, over an input that has all rows of a group in one partition.
 pub(crate) fn over(partial: &AggregateExec, input: Plan) -> Result<Plan> {
-    by_hash::or_unchanged(AggregateExec::try_new(
+    Ok(Arc::new(AggregateExec::try_new(
         AggregateMode::SinglePartitioned,
         partial.group_expr().clone(),
         partial.aggr_expr().to_vec(),
         partial.filter_expr().to_vec(),
         input,
         partial.input_schema(),
-    )?)
+    )?))
 }
 
 fn partial_funnel(node: &Plan) -> Option<&AggregateExec> {

@@ -55,7 +55,7 @@ fn unknown_keys_and_wrong_values_are_refused_by_name() {
 #[test]
 fn removed_optimizations_can_still_be_named() {
     let off = |names| with(&[("disabled_optimizations", names)], &[])?.optimizations_off();
-    let known = off("json_key_search,search,page_search");
+    let known = off("group_by_hash,json_key_search,search,page_search");
     assert_eq!(known.unwrap(), [Optimization::Search]);
     let error = off("time_bucket").unwrap_err().to_string();
     assert!(error.contains("no optimization \"time_bucket\""), "{error}");

@@ -32,7 +32,6 @@ use super::shares::Share;
 use crate::codec::Codec;
 use crate::codec::Input;
 use crate::optimizer::distinct::Distinct;
-use crate::optimizer::single_phase::by_hash::{self, AggregateByHash};
 use crate::plans::{Plan, with_inputs};
 use crate::scan::hot::{self, HotScan};
 use crate::scan::lake::{self, portable::LakeScan};
@@ -61,7 +60,6 @@ pub(super) enum Operator {
     BuiltIn(Proto),
     /// DataFusion decodes an empty projection as all columns.
     JoinWithoutColumns(Proto),
-    ByHash(Proto),
     InChunks(Proto),
     ExternalSort(Proto),
     InParts {
@@ -161,30 +159,26 @@ impl Operators {
                 .map(|key| self.encode_expr(key))
                 .collect::<Result<_>>()
         };
-        Ok(
-            if let Some(by_hash) = node.downcast_ref::<AggregateByHash>() {
-                Operator::ByHash(self.built_in(Arc::clone(&by_hash.plan) as _)?)
-            } else if let Some(chunks) = node.downcast_ref::<InChunks>() {
-                Operator::InChunks(self.built_in(Arc::clone(&chunks.partial))?)
-            } else if let Some(external) = node.downcast_ref::<ExternalSort>() {
-                Operator::ExternalSort(self.built_in(Arc::clone(&external.sort) as _)?)
-            } else if let Some(parts) = node.downcast_ref::<InParts>() {
-                Operator::InParts {
-                    operator: Box::new(self.encode(&parts.operator)?),
-                    keys: parts.keys.iter().map(keys).collect::<Result<_>>()?,
-                    threads: node.output_partitioning().partition_count(),
-                }
-            } else if let Some(distinct) = node.downcast_ref::<Distinct>() {
-                Operator::Distinct {
-                    keys: keys(&distinct.keys)?,
-                    schema: encode_schema(&node.schema())?,
-                }
-            } else if node.is::<HashJoinExec>() && node.schema().fields().is_empty() {
-                Operator::JoinWithoutColumns(self.built_in(Arc::clone(node))?)
-            } else {
-                Operator::BuiltIn(self.built_in(Arc::clone(node))?)
-            },
-        )
+        Ok(if let Some(chunks) = node.downcast_ref::<InChunks>() {
+            Operator::InChunks(self.built_in(Arc::clone(&chunks.partial))?)
+        } else if let Some(external) = node.downcast_ref::<ExternalSort>() {
+            Operator::ExternalSort(self.built_in(Arc::clone(&external.sort) as _)?)
+        } else if let Some(parts) = node.downcast_ref::<InParts>() {
+            Operator::InParts {
+                operator: Box::new(self.encode(&parts.operator)?),
+                keys: parts.keys.iter().map(keys).collect::<Result<_>>()?,
+                threads: node.output_partitioning().partition_count(),
+            }
+        } else if let Some(distinct) = node.downcast_ref::<Distinct>() {
+            Operator::Distinct {
+                keys: keys(&distinct.keys)?,
+                schema: encode_schema(&node.schema())?,
+            }
+        } else if node.is::<HashJoinExec>() && node.schema().fields().is_empty() {
+            Operator::JoinWithoutColumns(self.built_in(Arc::clone(node))?)
+        } else {
+            Operator::BuiltIn(self.built_in(Arc::clone(node))?)
+        })
     }
 
     fn built_in(&self, node: Plan) -> Result<Proto> {
@@ -225,12 +219,6 @@ impl Operators {
                 let join = join.downcast_ref::<HashJoinExec>().ok_or_else(changed)?;
                 Arc::new(join.with_projection(Some(Vec::new()))?)
             }
-            Operator::ByHash(bytes) => by_hash::or_unchanged(
-                built_in(bytes)?
-                    .downcast_ref()
-                    .cloned()
-                    .ok_or_else(changed)?,
-            )?,
             Operator::InChunks(bytes) => partial::replace(&built_in(bytes)?).ok_or_else(changed)?,
             Operator::ExternalSort(bytes) => sort::external(
                 built_in(bytes)?

@@ -68,7 +68,6 @@ fn case(optimization: Optimization) -> (Option<&'static str>, Sign) {
             Sign::Plan("SharedDistinct"),
         ),
         Optimization::SinglePhase => (FUNNEL, Sign::Plan("mode=SinglePartitioned")),
-        Optimization::GroupByHash => (FUNNEL, Sign::Plan("AggregateByHash")),
         Optimization::SubstringSearch => (
             "SELECT count(*) FROM events WHERE actor_id ILIKE '%R 1%'",
             Sign::Plan("contains_ignoring_case("),

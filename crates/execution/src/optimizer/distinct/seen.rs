@@ -12,7 +12,7 @@ const TABLES: usize = 64;
 
 #[derive(Debug)]
 pub(super) struct Seen {
-    tables: [Mutex<Table<1>>; TABLES],
+    tables: [Mutex<Table>; TABLES],
     memory: MemoryReservation,
 }
 
@@ -43,7 +43,7 @@ impl Seen {
             table.prepare(rows.iter().map(|row| hashes[*row]), &self.memory)?;
             for row in rows {
                 // All hashes of a table have the same lowest bit, so clearing it loses nothing.
-                if table.find_or_add(hashes[*row] & !1).is_none() {
+                if table.insert(hashes[*row] & !1) {
                     is_new.set_bit(*row, true);
                 }
             }

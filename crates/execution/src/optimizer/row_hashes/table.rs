@@ -8,15 +8,15 @@ use datafusion::execution::memory_pool::MemoryReservation;
 /// Not zero: the kernel maps zeroed pages read-only at first, and a later write stalls all cores.
 const EMPTY: u128 = u128::MAX;
 
-/// An entry is a hash whose lowest `VALUE_BITS` are replaced by a value. These must not all be set.
+/// No hash may have all bits set.
 #[derive(Debug, Default)]
-pub(crate) struct Table<const VALUE_BITS: u32> {
+pub(crate) struct Table {
     /// A power of two, at most three quarters full.
     slots: Vec<u128>,
     len: usize,
 }
 
-impl<const VALUE_BITS: u32> Table<VALUE_BITS> {
+impl Table {
     /// Makes space for these hashes and loads their slots. The loads do not depend on each other, so
     /// their cache misses overlap.
     pub(crate) fn prepare(
@@ -30,18 +30,18 @@ impl<const VALUE_BITS: u32> Table<VALUE_BITS> {
         Ok(())
     }
 
-    /// Returns the entry with the same hash, or adds this one. It must have been prepared.
-    pub(crate) fn find_or_add(&mut self, entry: u128) -> Option<u128> {
+    /// Adds a hash, and returns whether it is new. It must have been prepared.
+    pub(crate) fn insert(&mut self, entry: u128) -> bool {
         let mut index = self.home(entry);
         while self.slots[index] != EMPTY {
-            if self.slots[index] >> VALUE_BITS == entry >> VALUE_BITS {
-                return Some(self.slots[index]);
+            if self.slots[index] == entry {
+                return false;
             }
             index = (index + 1) & (self.slots.len() - 1);
         }
         self.slots[index] = entry;
         self.len += 1;
-        None
+        true
     }
 
     fn home(&self, hash: u128) -> usize {
@@ -59,7 +59,7 @@ impl<const VALUE_BITS: u32> Table<VALUE_BITS> {
         let before = std::mem::replace(&mut self.slots, vec![EMPTY; count]);
         self.len = 0;
         for entry in before.iter().filter(|entry| **entry != EMPTY) {
-            self.find_or_add(*entry);
+            self.insert(*entry);
         }
         memory.shrink(size_of_val(before.as_slice()));
         Ok(())
