@@ -27,6 +27,7 @@ pub mod recorded;
 mod settings;
 mod survey;
 
+pub use build_id::build_id;
 pub use data_folder::{DataFolder, lock};
 pub use doctor::{Finding, Severity, check_storage};
 pub use durable::write_durably;

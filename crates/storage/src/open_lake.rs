@@ -1,5 +1,6 @@
 //! Opens the configured lake: a catalog file, the cluster's catalog or a catalog server, over a folder or a bucket.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 
 use watershed_actors::DiskSpace;
@@ -60,7 +61,8 @@ pub async fn connect_lake(config: &Settings, folder: &DataFolder) -> anyhow::Res
         .with_state_cache(config.lake.state_cache_bytes)
         .with_state_folder(
             disk(cache.join("states"), state_bytes),
-            crate::build_id::of_program(),
+            // Without it, no stored state is read.
+            crate::build_id().unwrap_or_else(|_| RandomState::new().hash_one(0)),
         )
         .with_data_cache(disk(cache.join("data"), config.lake.data_cache_bytes))
         .with_filter_cache(disk(cache, config.lake.disk_cache_bytes))

@@ -1,7 +1,6 @@
 //! Connects the query engines of the nodes, through tunnels on the cluster port.
 
-use std::hash::{DefaultHasher, Hasher as _};
-use std::io::{self, Read as _};
+use std::io;
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -24,7 +23,7 @@ pub(crate) fn connect(
     let Some(fabric) = presence.fabric() else {
         return (engine, None);
     };
-    let build = build().inspect_err(|error| {
+    let build = watershed_storage::build_id().inspect_err(|error| {
         tracing::warn!(%error, "cannot read the program's file, so queries are not distributed");
     });
     let Ok(build) = build else {
@@ -46,18 +45,6 @@ pub(crate) fn connect(
         }
     });
     (engine, Some(serving))
-}
-
-/// Identifies the program by the start of its file, which has the linker's hash of all of it.
-fn build() -> io::Result<u64> {
-    // This is the running program even after an upgrade has replaced its file.
-    let file = std::fs::File::open("/proc/self/exe")
-        .or_else(|_| std::fs::File::open(std::env::current_exe()?))?;
-    let (mut start, mut hasher) = (Vec::new(), DefaultHasher::new());
-    hasher.write_u64(file.metadata()?.len());
-    file.take(256 << 10).read_to_end(&mut start)?;
-    hasher.write(&start);
-    Ok(hasher.finish())
 }
 
 struct Members {
