@@ -2,7 +2,6 @@
 
 mod dist;
 mod javascript;
-mod licences;
 mod package;
 mod prepare;
 mod process;
@@ -98,7 +97,19 @@ fn lint() -> anyhow::Result<()> {
     let (root, mut steps) = (root(), steps::Steps::default());
     steps.run("format", || cargo(&["fmt", "--all", "--check"]))?;
     steps.run("tidy", tidy)?;
-    steps.run("licences", || licences::check(&root))?;
+    steps.run("licences", || {
+        let mut deny = Command::new(prepare::unpacked::CARGO_DENY.program(&root)?);
+        prepare::run(
+            deny.args([
+                "--workspace",
+                "--locked",
+                "check",
+                "licenses",
+                "--hide-inclusion-graph",
+            ])
+            .current_dir(&root),
+        )
+    })?;
     steps.run("JavaScript", || javascript::lint(&root))?;
     steps.run("Python", || {
         prepare::python(&root)?;

@@ -102,6 +102,11 @@ pub(crate) const POSTGRESQL: Unpacked = Unpacked {
     source: Source::CondaForge("postgresql=18", true),
     program: "bin/postgres",
 };
+pub(crate) const CARGO_DENY: Unpacked = Unpacked {
+    name: "cargo-deny",
+    source: Source::CondaForge("cargo-deny=0.19.0", false),
+    program: "bin/cargo-deny",
+};
 pub(crate) const SEAWEEDFS: Unpacked = Unpacked {
     name: "seaweedfs",
     source: Source::CondaForge("seaweedfs=4.18", false),
@@ -123,6 +128,12 @@ impl Unpacked {
         };
         let is_installed = self.folder(root).join(self.program).exists();
         (!is_installed).then(|| format!("{} comes from {source}", self.name))
+    }
+
+    /// Installs it, and returns the path of its program.
+    pub(crate) fn program(&self, root: &Path) -> anyhow::Result<PathBuf> {
+        self.install(root)?;
+        Ok(std::path::absolute(self.folder(root).join(self.program))?)
     }
 
     pub(super) fn install(&self, root: &Path) -> anyhow::Result<()> {
