@@ -17,12 +17,15 @@ import { DeadlineError, resumable } from "./work.js";
 const DEADLINE_EXCEEDED = 4;
 const PERMISSION_DENIED = 7;
 const UNAUTHENTICATED = 16;
+const REASON = "x-watershed-reason";
 
 export class ApiError extends Error {
   /** @param {string} message @param {number} status 0 when there was no response */
-  constructor(message, status, code = 0) {
+  constructor(message, status, code = 0, reason = "") {
     super(message);
     this.status = status;
+    /** The server's name for the cause, such as `scope` or `too_large`. */
+    this.reason = reason;
     /** Whether the key is valid, but lacks a right. */
     this.isDenied = code === PERMISSION_DENIED;
   }
@@ -79,7 +82,7 @@ async function send(path, options, job) {
     const { promptForKey } = await import("../ui/dialogs.js");
     if (key !== apiKey() || (await promptForKey(key ? message : ""))) return send(path, options, job);
   }
-  throw new ApiError(message, response.status, code);
+  throw new ApiError(message, response.status, code, response.headers.get(REASON) ?? "");
 }
 
 /** Reads the lines that a slow response begins with, and returns the rest. @param {Response} slow @param {Job} job */
@@ -90,14 +93,14 @@ async function afterProgress(slow, job) {
     for (const [at, byte] of chunk.entries()) {
       line += String.fromCharCode(byte);
       if (!line.endsWith("\n")) continue;
-      const { status, ...events } = JSON.parse(line);
+      const { status, reason = "", ...events } = JSON.parse(line);
       if (status) {
         const rest = new ReadableStream({
           start: (out) => out.enqueue(chunk.subarray(at + 1)),
           pull: (out) => reader.read().then(({ value }) => (value ? out.enqueue(value) : out.close())),
           cancel: () => reader.cancel(),
         });
-        return new Response(rest, { status });
+        return new Response(rest, { status, headers: { [REASON]: reason } });
       }
       [job.events, line] = [events, ""];
     }

@@ -192,13 +192,12 @@ test("a deadline stops any view, and Continue gives it the longer one", async (t
   assert.doesNotMatch(await slow("other"), /slow/);
 });
 
-test("panels that reach the deadline together get a second turn", async (t) => {
+test("a failed panel and a slow response name their cause", async (t) => {
   const node = await slowNode(1500, { query_deadline: "1s" });
   t.after(node.kill);
-  const panel = { query: { sql }, display: "table" };
-  await node.json("/v1/dashboards/slow", { title: "Slow", panels: [panel, panel] });
-  let turns = 0;
-  const second = page.waitForRequest((request) => request.url().endsWith("/v1/panels") && ++turns === 2);
-  await open(node, "dashboards", { name: "slow", ...RANGE });
-  assert.equal((await second).headers().prefer, "progress");
+  const panels = [sql, "SELECT"].map((sql) => ({ query: { sql }, display: "table" }));
+  const lines = (await (await node.request("/v1/panels", { panels })).text()).trim().split("\n");
+  assert.deepEqual(lines.map((line) => JSON.parse(line).reason).sort(), ["deadline", "invalid"]);
+  assert.equal((await node.request("/v1/sql", { sql })).headers.get("x-watershed-reason"), "deadline");
+  assert.match(await (await node.request("/v1/sql", { sql }, { prefer: "progress" })).text(), /"reason":"deadline"/);
 });

@@ -101,9 +101,7 @@ export class Board {
           const done = tiles.length - waiting.size;
           job.position = { share: done / tiles.length, note: `${done} of ${tiles.length} panels are loaded.` };
         };
-        // Panels share the cores, and the server keeps what it has counted, so late ones get a second turn.
-        if (waiting.size > 1) await this.#run(waiting, running, onResult, false);
-        const late = waiting.size > 0 && (await this.#run(waiting, running, onResult, true));
+        const late = waiting.size > 0 && (await this.#run(waiting, running, onResult));
         if (!late) return;
         // Refreshes go on without the user.
         this.#endedAt = Date.now();
@@ -120,18 +118,17 @@ export class Board {
 
   /**
    * Only the tiles that reach their deadline stay in `waiting`. Returns the error of one.
-   * @param {Set<Tile>} waiting @param {AbortSignal} signal @param {() => void} onResult @param {boolean} showsLate
+   * @param {Set<Tile>} waiting @param {AbortSignal} signal @param {() => void} onResult
    */
-  async #run(waiting, signal, onResult, showsLate) {
+  async #run(waiting, signal, onResult) {
     const tiles = [...waiting];
     const [keys, panels] = [tiles.map(this.#keyOf), tiles.map(({ panel }) => requestOf(panel))];
     let late = "";
     this.#inputs ??= /** @type {Source} */ (this.#source).read();
     for await (const result of runInEnvironment(panels, this.#inputs, signal)) {
       const tile = tiles[result.index];
-      if (result.error && /setting query_\w*deadline|reached its deadline/.test(result.error)) late = result.error;
+      if (result.error && result.reason === "deadline") late = result.error;
       else waiting.delete(tile);
-      if (waiting.has(tile) && !showsLate) continue;
       if (keys[result.index] === this.#keyOf(tile)) tile.receive(keys[result.index], result);
       onResult();
     }

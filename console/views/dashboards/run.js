@@ -12,7 +12,7 @@ import { param } from "../../lib/url.js";
 /**
  * Yields each result as it arrives.
  * @param {Panel[]} panels @param {Inputs} inputs @param {AbortSignal} signal
- * @returns {AsyncGenerator<{ index: number, data?: Data, error?: string }>}
+ * @returns {AsyncGenerator<{ index: number, data?: Data, error?: string, reason?: string }>}
  */
 export async function* runPanels(panels, { range, variables }, signal) {
   const body = { panels, ...bounds(range), timezone: zoneName(), variables };

@@ -37,7 +37,7 @@ export default function keys(page) {
       try {
         known = (await json("keys", { signal })).keys;
       } catch (error) {
-        if (!(error instanceof ApiError && error.message.includes("scope `admin`"))) throw error;
+        if (!(error instanceof ApiError && error.reason === "scope")) throw error;
         return empty(
           "Only admins manage keys",
           "Your key does not have the scope admin. Enter one that has it in Settings, or ask an admin.",

@@ -1,6 +1,7 @@
 /** @file The page of one metric, or of free queries: controls, the chart, the PromQL and exemplars. */
 
 import { TimeChart } from "../../charts/time/chart.js";
+import { ApiError } from "../../lib/api.js";
 import { errorBox, h } from "../../lib/dom.js";
 import { count } from "../../lib/format.js";
 import { currentRange, rangeKey, setRange } from "../../lib/time.js";
@@ -124,7 +125,7 @@ async function draw(chart, panel, signal) {
 
 /** @param {unknown} error */
 function failure(error) {
-  const isTooLarge = /too many series|query_memory/.test(`${error}`);
+  const isTooLarge = error instanceof ApiError && error.reason === "too_large";
   const href = link("metrics", { tab: "series", id: param("id") });
   return [
     errorBox(error),

@@ -54,6 +54,9 @@ pub enum Refusal {
     /// The request is valid, but not in the present state.
     #[error("{0}")]
     Precondition(String),
+    /// A query selects more than a limit allows, and would do so again.
+    #[error("{0}")]
+    Excessive(String),
     /// The operation met a concurrent change or was given up; start it again from the beginning.
     #[error("{0}")]
     Aborted(String),
@@ -87,9 +90,19 @@ impl Refusal {
             Self::Deadline(_) | Self::Incomplete(_) => "deadline",
             Self::Denied(_) | Self::Forbidden(_) => "denied",
             Self::NotFound(_) => "not_found",
-            Self::Precondition(_) => "failed_precondition",
+            Self::Precondition(_) | Self::Excessive(_) => "failed_precondition",
             Self::Aborted(_) => "aborted",
             Self::Internal(_) => "internal",
+        }
+    }
+
+    /// The cause, for programs that treat some in their own way (`docs/reference/http-api.md`).
+    #[must_use]
+    pub fn reason(&self) -> &'static str {
+        match self {
+            Self::Denied(denial) => denial.reason(),
+            Self::TooLarge(_) | Self::Excessive(_) => "too_large",
+            _ => self.as_str(),
         }
     }
 

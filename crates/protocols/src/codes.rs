@@ -27,7 +27,9 @@ fn both(refusal: &Refusal) -> (Code, StatusCode) {
             (Code::PermissionDenied, StatusCode::FORBIDDEN)
         }
         Refusal::NotFound(_) => (Code::NotFound, StatusCode::NOT_FOUND),
-        Refusal::Precondition(_) => (Code::FailedPrecondition, StatusCode::BAD_REQUEST),
+        Refusal::Precondition(_) | Refusal::Excessive(_) => {
+            (Code::FailedPrecondition, StatusCode::BAD_REQUEST)
+        }
         Refusal::Aborted(_) => (Code::Aborted, StatusCode::CONFLICT),
         Refusal::Internal(_) => (Code::Internal, StatusCode::INTERNAL_SERVER_ERROR),
     }

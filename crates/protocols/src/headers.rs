@@ -5,6 +5,8 @@ use watershed_schema::TenantId;
 use watershed_service::Refusal;
 
 /// Names the tenant, which is never taken from a payload.
+/// The cause of a refusal.
+pub(crate) const REASON: &str = "x-watershed-reason";
 pub(crate) const TENANT: &str = "x-scope-orgid";
 /// Marks the response to a query with `allow_stale`.
 pub(crate) const STALE: &str = "x-watershed-stale";

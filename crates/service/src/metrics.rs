@@ -16,10 +16,10 @@ type Outcome<T> = Result<Charged<T>, Refusal>;
 fn refusal(caller: &Caller, error: &QueryError) -> Refusal {
     let refusal = Failures::of(caller).query(error);
     match error {
-        QueryError::Evaluation(_)
-        | QueryError::TooManySeries { .. }
-        | QueryError::Disk(_)
-        | QueryError::Memory { .. } => Refusal::Precondition(refusal.to_string()),
+        QueryError::Evaluation(_) => Refusal::Precondition(refusal.to_string()),
+        QueryError::TooManySeries { .. } | QueryError::Disk(_) | QueryError::Memory { .. } => {
+            Refusal::Excessive(refusal.to_string())
+        }
         _ => refusal,
     }
 }

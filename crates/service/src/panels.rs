@@ -72,6 +72,9 @@ pub struct PanelResult {
     data: Option<Data>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
+    /// With `error`: its cause, such as `deadline` (`docs/reference/http-api.md`).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<&'static str>,
 }
 
 /// The result of a panel: series, or the rows of a table.
@@ -151,8 +154,14 @@ impl Service {
         let service = self.with_engine(self.engine.for_request());
         let shared = Arc::new((service.clone(), caller, request));
         let run = move |(index, panel): (usize, Panel)| {
-            let line = move |data, error| {
-                let mut line = to_json_within_limits(&PanelResult { index, data, error })?;
+            let line = move |data, refusal: Option<Refusal>| {
+                let (error, reason) = refusal.map(|it| (it.to_string(), it.reason())).unzip();
+                let mut line = to_json_within_limits(&PanelResult {
+                    index,
+                    data,
+                    error,
+                    reason,
+                })?;
                 line.push(b'\n');
                 Ok::<_, Refusal>(line)
             };
@@ -168,7 +177,7 @@ impl Service {
                 service.memory().clone(),
             );
             async move {
-                let failed = |refusal: Refusal| line(None, Some(refusal.to_string()));
+                let failed = |refusal| line(None, Some(refusal));
                 let line = done.await.flatten().or_else(failed).unwrap_or_default();
                 memory.charge(Purpose::Query, line)
             }

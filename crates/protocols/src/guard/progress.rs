@@ -16,6 +16,7 @@ use tokio::time::timeout;
 use watershed_memory::{MemoryBudget, Purpose};
 use watershed_service::{Service, Watch};
 
+use crate::headers::REASON;
 use crate::http::refusal_json;
 use crate::raw::Reserved;
 
@@ -78,7 +79,10 @@ fn line(value: &Value) -> Chunks {
 }
 
 fn ending(response: Response, memory: MemoryBudget) -> Chunks {
-    let status = line(&json!({ "status": response.status().as_u16() }));
+    let mut status = json!({ "status": response.status().as_u16() });
+    if let Some(reason) = response.headers().get(REASON) {
+        status["reason"] = reason.to_str().ok().into();
+    }
     // The listener charges such a body, but sees only the stream around it.
     let is_unreserved = response.body().size_hint().exact().is_some()
         && response.extensions().get::<Reserved>().is_none();
@@ -89,5 +93,5 @@ fn ending(response: Response, memory: MemoryBudget) -> Chunks {
             true => memory.charge(Purpose::Query, chunk),
             false => chunk,
         });
-    status.chain(body).boxed()
+    line(&status).chain(body).boxed()
 }

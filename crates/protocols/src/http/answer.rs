@@ -10,6 +10,7 @@ use watershed_access::{Refusal, Spent};
 use watershed_service::to_json_within_limits;
 
 use crate::codes;
+use crate::headers::REASON;
 
 pub(super) const JSON: &str = "application/json";
 pub(super) const NDJSON: &str = "application/x-ndjson";
@@ -62,6 +63,7 @@ impl<T: Serialize> IntoResponse for Json<T> {
 /// A refusal with a body of any kind; the wait, if there is one, in whole seconds.
 pub(super) fn refusal(refusal: &Refusal, kind: &'static str, body: impl Into<Body>) -> Response {
     let mut response = respond(codes::http(refusal), kind, body);
+    (response.headers_mut()).insert(REASON, HeaderValue::from_static(refusal.reason()));
     let Some(wait) = refusal.retry_after() else {
         return response;
     };

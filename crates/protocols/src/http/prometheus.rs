@@ -69,7 +69,9 @@ impl IntoResponse for Failure {
     fn into_response(self) -> Response {
         let (kind, status) = match self.0 {
             Refusal::Invalid(_) | Refusal::TooLarge(_) | Refusal::SlowBody(_) => ("bad_data", None),
-            Refusal::Precondition(_) => ("execution", Some(StatusCode::UNPROCESSABLE_ENTITY)),
+            Refusal::Precondition(_) | Refusal::Excessive(_) => {
+                ("execution", Some(StatusCode::UNPROCESSABLE_ENTITY))
+            }
             Refusal::Deadline(_) => ("timeout", Some(StatusCode::SERVICE_UNAVAILABLE)),
             Refusal::Internal(_) => ("internal", None),
             _ => ("unavailable", None),

@@ -96,7 +96,7 @@ impl From<Refusal> for Failure {
             Refusal::Denied(denial) if denial.is_unauthenticated() => "28P01",
             Refusal::Denied(_) | Refusal::Forbidden(_) => "42501",
             Refusal::NotFound(_) => "42704",
-            Refusal::Precondition(_) | Refusal::Aborted(_) => "55000",
+            Refusal::Precondition(_) | Refusal::Excessive(_) | Refusal::Aborted(_) => "55000",
             Refusal::Internal(_) => "XX000",
         };
         Self {

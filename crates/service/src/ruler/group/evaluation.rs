@@ -97,9 +97,13 @@ impl Runner {
             (self.state.rules.get(&rule.key)).is_some_and(|state| state.excesses > 0);
         let repeats = match &result {
             Err(Refusal::Unavailable(_) | Refusal::Limited { .. } | Refusal::Aborted(_)) => true,
-            Ok(_) | Err(Refusal::Invalid(_) | Refusal::Precondition(_) | Refusal::TooLarge(_)) => {
-                false
-            }
+            Ok(_)
+            | Err(
+                Refusal::Invalid(_)
+                | Refusal::Precondition(_)
+                | Refusal::Excessive(_)
+                | Refusal::TooLarge(_),
+            ) => false,
             Err(_) => attempts < ATTEMPTS && !has_exceeded,
         };
         self.finish(job, repeats);
