@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use watershed_schema::Column;
+use watershed_schema::sql::Sql;
+use watershed_schema::{Column, sql};
 
 use crate::functions::seen::{COLUMNS, IS_SEEN, SEEN_AT, Window};
 
@@ -37,21 +38,33 @@ impl Frame {
 
     /// SQL for the time at which an event counts, in microseconds.
     #[must_use]
-    pub fn micros_sql(&self) -> String {
+    pub fn micros_sql(&self) -> Sql {
         match self.lateness_us {
-            Some(us) => format!("{}({}, {us})", SEEN_AT.name(), columns()),
-            None => "CAST(timestamp AS BIGINT)".to_owned(),
+            Some(us) => sql!(
+                "{name}({all}, {us})",
+                us,
+                name = SEEN_AT.name(),
+                all = columns()
+            ),
+            None => "CAST(timestamp AS BIGINT)".into(),
         }
     }
 
     /// SQL for the events that rules see in other inclusive bounds, for statements that run in no frame.
     #[must_use]
-    pub fn seen_sql(&self, from_us: i64, to_us: i64) -> String {
+    pub fn seen_sql(&self, from_us: i64, to_us: i64) -> Sql {
         let (name, offset_us) = (IS_SEEN.name(), self.lateness_us.unwrap_or(0));
-        format!("{name}({}, {offset_us}, {from_us}, {to_us})", columns())
+        sql!(
+            "{name}({all}, {offset_us}, {from_us}, {to_us})",
+            name,
+            offset_us,
+            from_us,
+            to_us,
+            all = columns()
+        )
     }
 }
 
-fn columns() -> String {
-    COLUMNS.map(Column::name).join(", ")
+fn columns() -> Sql {
+    Sql::join(COLUMNS.map(Column::name), ", ")
 }

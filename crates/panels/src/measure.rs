@@ -4,6 +4,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_documents::{Invalid, invalid};
 
+const SPANS: &str = "event_type:trace";
+
 /// A figure of the product, with the definition that its view has (`docs/reference/dashboards.md`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
@@ -21,6 +23,9 @@ pub enum Measure {
     Cls,
     Fcp,
     Ttfb,
+    DurationP50,
+    DurationP95,
+    DurationP99,
 }
 
 impl Measure {
@@ -42,6 +47,9 @@ impl Measure {
             Self::Cls => ["p75 of CLS", "", "vital_name:CLS"],
             Self::Fcp => ["p75 of FCP", "ms", "vital_name:FCP"],
             Self::Ttfb => ["p75 of TTFB", "ms", "vital_name:TTFB"],
+            Self::DurationP50 => ["median duration", "ms", SPANS],
+            Self::DurationP95 => ["p95 duration", "ms", SPANS],
+            Self::DurationP99 => ["p99 duration", "ms", SPANS],
         }
     }
 
@@ -67,10 +75,17 @@ impl Measure {
         self.events().strip_prefix("vital_name:")
     }
 
-    /// Whether it is a percentile of the durations of requests.
+    /// Whether it is a percentile of the durations of requests, or of any spans.
     #[must_use]
     pub fn is_latency(self) -> bool {
         matches!(self, Self::LatencyP50 | Self::LatencyP95 | Self::LatencyP99)
+            || self.is_of_all_spans()
+    }
+
+    /// Whether it also takes the spans that are no requests.
+    #[must_use]
+    pub fn is_of_all_spans(self) -> bool {
+        self.events() == SPANS
     }
 
     /// Whether it is 0 without events. The others have no value then.

@@ -3,7 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_documents::{Invalid, at_most, invalid, is_default, one_or_many, one_or_many_schema};
-use watershed_schema::sql::{DESTRUCTIVE_SEARCH, STORED_SEARCH, literal};
+use watershed_schema::sql;
+use watershed_schema::sql::{DESTRUCTIVE_SEARCH, STORED_SEARCH, Sql};
 use watershed_sources::removal::Field;
 use watershed_traces::SAMPLED_TYPES;
 
@@ -77,21 +78,25 @@ impl Rule {
 
     /// The SQL condition for the events that it applies to.
     #[must_use]
-    pub fn condition(&self) -> String {
+    pub fn condition(&self) -> Sql {
         let function = if self.drop {
             DESTRUCTIVE_SEARCH
         } else {
             STORED_SEARCH
         };
-        let search = format!("{function}({})", literal(&self.search));
+        let search = sql!(
+            "{function}({text})",
+            function,
+            text = Sql::text(&self.search)
+        );
         if self.sample.is_some_and(|share| share < 1.0) {
-            let types = SAMPLED_TYPES.map(literal).join(", ");
-            format!("event_type IN ({types}) AND {search}")
+            let types = Sql::list(SAMPLED_TYPES);
+            sql!("event_type IN ({types}) AND {search}", types, search)
         } else if self.remove.is_empty() {
             search
         } else {
             // Points that lose an attribute would be mixed into one series.
-            format!("event_type <> 'metric' AND {search}")
+            sql!("event_type <> 'metric' AND {search}", search)
         }
     }
 }

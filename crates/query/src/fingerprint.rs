@@ -13,7 +13,8 @@ use datafusion::logical_expr::{Expr, LogicalPlan, ScalarUDF, when};
 use datafusion::prelude::{coalesce, col, lit};
 use watershed_grouping::{EARLIER_RELEASES, MESSAGE_TYPE, may_be_of};
 use watershed_lake::FINGERPRINT_PATHS;
-use watershed_schema::sql::literal;
+use watershed_schema::sql;
+use watershed_schema::sql::Sql;
 use watershed_schema::{Column, EventType};
 
 use crate::functions::{
@@ -102,37 +103,40 @@ pub(crate) fn in_calls(plan: LogicalPlan, names: &BTreeSet<String>) -> Result<Lo
 }
 
 /// The same cases as `value`.
-fn sql(releases: &str, names: &str) -> String {
-    let rest = format!(
+fn sql(releases: &str, names: &str) -> Sql {
+    let rest = sql!(
         "error_stack, coalesce(json_get(attributes, 'error.fingerprint'), CASE WHEN event_source = 'sentry' \
-         OR event_type = 'snippet' THEN json_get(data, 'fingerprint') END), '{releases}', {}",
-        literal(names)
+         OR event_type = 'snippet' THEN json_get(data, 'fingerprint') END), {releases}, {names}",
+        releases = Sql::text(releases),
+        names = Sql::text(names)
     );
-    format!(
+    sql!(
         "CASE WHEN event_type = 'metric' THEN NULL WHEN event_source = 'sentry' AND error_type IS NULL \
          AND event_name = 'message' AND log_level IN ('error', 'fatal') \
          THEN _earlier_fingerprint('{MESSAGE_TYPE}', concat(log_logger, ' ', _earlier_template(log_message)), {rest}) \
-         WHEN error_type IS NOT NULL OR error_stack IS NOT NULL THEN _earlier_fingerprint(error_type, error_message, {rest}) END"
+         WHEN error_type IS NOT NULL OR error_stack IS NOT NULL THEN _earlier_fingerprint(error_type, error_message, {rest}) END",
+        MESSAGE_TYPE,
+        rest
     )
 }
 
 /// SQL for the earlier values of an event that have the form of one of these, between spaces.
 #[must_use]
-pub fn earlier_values_sql(names: &BTreeSet<String>) -> String {
+pub fn earlier_values_sql(names: &BTreeSet<String>) -> Sql {
     sql(&releases(names), "")
 }
 
 /// SQL for the earlier value of an event that is one of these.
 #[must_use]
-pub fn named_value_sql(names: &BTreeSet<String>) -> String {
+pub fn named_value_sql(names: &BTreeSet<String>) -> Sql {
     sql(&releases(names), &joined(names))
 }
 
 /// SQL for the value in release 0.1.4 of an event that now has the value of another browser's.
 #[must_use]
-pub fn joined_value_sql() -> String {
-    format!(
-        "CASE WHEN _joined(error_type, error_message, error_stack) IS NOT NULL THEN {} END",
-        sql(EARLIER_RELEASES[0], "")
+pub fn joined_value_sql() -> Sql {
+    sql!(
+        "CASE WHEN _joined(error_type, error_message, error_stack) IS NOT NULL THEN {value} END",
+        value = sql(EARLIER_RELEASES[0], "")
     )
 }

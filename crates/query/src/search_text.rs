@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use datafusion::sql::sqlparser::dialect::GenericDialect;
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
 use watershed_schema::Kind;
-use watershed_schema::sql::{DESTRUCTIVE_SEARCH, STORED_SEARCH};
+use watershed_schema::sql::{DESTRUCTIVE_SEARCH, STORED_SEARCH, Sql};
 
 use crate::QueryError;
 use field::Field;
@@ -98,7 +98,7 @@ fn condition_of(
 #[derive(Clone, Debug)]
 pub struct SearchTerm {
     /// SQL, without the negation.
-    pub condition: String,
+    pub condition: Sql,
     pub is_negated: bool,
     /// The columns and paths that it names. Plain text is the empty name.
     pub fields: Vec<String>,
@@ -140,7 +140,7 @@ pub fn search_terms(
                 other => (other, false),
             };
             terms.push(SearchTerm {
-                condition: condition::of(&node, Reading::Shown)?,
+                condition: written(condition::of(&node, Reading::Shown)?),
                 is_negated,
                 fields: fields(&node),
                 text: node.to_string(),
@@ -228,7 +228,7 @@ fn bind<'a>(node: Node<'a>, quoted: &'a BTreeMap<&str, String>) -> Option<Node<'
 ///
 /// # Errors
 /// When there is no such field.
-pub fn search_field(name: &str) -> Result<String, QueryError> {
+pub fn search_field(name: &str) -> Result<Sql, QueryError> {
     let name = Text {
         at: 0,
         raw: name,
@@ -244,10 +244,18 @@ pub fn search_field(name: &str) -> Result<String, QueryError> {
         (None, Kind::Text | Kind::Int | Kind::Int32) => field.sql(),
         (None, _) => format!("CAST(\"{}\" AS TEXT)", field.column),
     };
-    Ok(match field.of_resource() {
+    Ok(written(match field.of_resource() {
         Some(other) => format!("coalesce({}, {})", read(&field), read(&other)),
         None => read(&field),
-    })
+    }))
+}
+
+#[expect(
+    clippy::disallowed_methods,
+    reason = "a client's text has become only literals"
+)]
+fn written(sql: String) -> Sql {
+    Sql::checked(sql)
 }
 
 /// If these tokens, which have no white space, end with a call of `search`, replaces it by its condition.

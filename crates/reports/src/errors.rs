@@ -3,7 +3,7 @@
 mod changes;
 mod earlier;
 mod marks;
-pub(crate) mod sql;
+pub(crate) mod statements;
 mod status;
 mod successors;
 
@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use watershed_grouping::short_type;
 use watershed_query::QueryError;
-use watershed_schema::{DAY_US, Placeholders};
+use watershed_schema::sql;
+use watershed_schema::sql::Sql;
 use watershed_supervision::boxed;
 
 pub use changes::KnownErrors;
@@ -22,15 +23,14 @@ pub use marks::{Change, ErrorStatus, Marks};
 pub use watershed_grouping::{fingerprints_in, is_earlier};
 
 use crate::Reader;
-use crate::selection::{Axis, Selection, list, time};
+use crate::exceptions::LOOKBACK_US;
+use crate::selection::{Axis, Selection, time};
 use marks::check_fingerprint;
-use sql::{Extent, Packing, Statements};
+use statements::{Extent, Packing, Statements};
 
 const GROUPS_MAX: usize = 500;
 /// The traces whose persons are looked up. With more, most slices of a busy day have one.
 const TRACES_MAX: usize = 256;
-/// The time before a range in which the first occurrence is looked for.
-const LOOKBACK_US: i64 = 30 * DAY_US;
 
 /// The exceptions with one fingerprint, and those that are merged with them.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -172,28 +172,6 @@ impl Marks {
     }
 }
 
-/// Statements with the states of the list, and of the times, the persons and the places of its groups.
-pub(crate) fn prepared(
-    selection: &Selection,
-    placeholders: &Placeholders,
-) -> Result<[String; 5], QueryError> {
-    let marks = Marks::default();
-    let sql = Statements::new(selection, &marks, placeholders)?;
-    let times = sql.extreme(
-        "min",
-        &[""],
-        selection.from_us - LOOKBACK_US,
-        selection.to_us,
-    );
-    Ok([
-        sql.groups(None, 1, Packing::All),
-        times,
-        sql.users(&[""]),
-        sql.unnamed(&[""]),
-        sql.places("", Packing::All),
-    ])
-}
-
 impl Reader {
     /// The reader for statements that name groups by their current fingerprints.
     fn of_groups(&self) -> Self {
@@ -282,7 +260,7 @@ impl Reader {
         let [all, by_trace] =
             [Packing::All, Packing::ByTrace].map(|packing| sql.places(&group.fingerprint, packing));
         let mut places: Vec<Place> = reader.select_packed(all, by_trace).await?;
-        let joined = places.extract_if(.., |place| place.field == sql::JOINED);
+        let joined = places.extract_if(.., |place| place.field == statements::JOINED);
         let joined = joined
             .map(|place| place.value)
             .filter(|name| *name != group.fingerprint);
@@ -333,22 +311,18 @@ impl Reader {
 
     /// SQL for the persons `who` of some groups, with null for an unknown one. Narrows the statements to
     /// their times, which the states have, so that a brief error costs only its slices.
-    async fn affected(
-        &self,
-        sql: &mut Statements<'_>,
-        groups: &[&str],
-    ) -> Result<String, QueryError> {
+    async fn affected(&self, sql: &mut Statements<'_>, groups: &[&str]) -> Result<Sql, QueryError> {
         let Some(extent) = self.select::<Extent>(sql.extent(groups)).await?.pop() else {
             return Ok(sql.affected(groups));
         };
         sql.narrow(extent.from_us, extent.to_us);
-        if sql.selection.has_search() {
+        let Some(environments) = &sql.environments else {
             return Ok(sql.affected(groups));
-        }
-        let mut all = vec![sql.users(groups)];
+        };
+        let mut all = vec![sql.users(groups, environments)];
         all.extend(extent.has_visitors.then(|| sql.visitors(groups)));
         if extent.has_unnamed {
-            let unnamed = sql.unnamed(groups);
+            let unnamed = sql.unnamed(groups, environments);
             let statement = format!(
                 "SELECT DISTINCT trace AS id FROM ({unnamed}) WHERE trace IS NOT NULL LIMIT {}",
                 TRACES_MAX + 1
@@ -357,21 +331,25 @@ impl Reader {
             let join = match traces.len() {
                 // Then `trace` is null in all rows.
                 0 => None,
-                1..=TRACES_MAX => Some(format!(
-                    "trace_id IN ({})",
-                    list(traces.iter().map(String::as_str))
+                1..=TRACES_MAX => Some(sql!(
+                    "trace_id IN ({ids})",
+                    ids = Sql::list(traces.iter().map(String::as_str))
                 )),
-                _ => Some("true".to_owned()),
+                _ => Some("true".into()),
             }
             .map(|condition| sql.join_persons(&condition));
             all.push(match join {
                 Some(join) => {
-                    format!("SELECT fingerprint, other AS who FROM ({unnamed}) AS reports {join}")
+                    sql!(
+                        "SELECT fingerprint, other AS who FROM ({unnamed}) AS reports {join}",
+                        unnamed,
+                        join
+                    )
                 }
-                None => format!("SELECT fingerprint, trace AS who FROM ({unnamed})"),
+                None => sql!("SELECT fingerprint, trace AS who FROM ({unnamed})", unnamed),
             });
         }
-        Ok(all.join(" UNION ALL "))
+        Ok(Sql::join(all, " UNION ALL "))
     }
 
     async fn error_rows(
@@ -411,7 +389,7 @@ impl Reader {
                 .iter_mut()
                 .filter(|event| event["trace_id"] == found["trace_id"])
             {
-                for column in sql::CONTEXT.into_iter().chain(["visitor_system"]) {
+                for column in statements::CONTEXT.into_iter().chain(["visitor_system"]) {
                     if event[column].is_null() && !found[column].is_null() {
                         event[column] = found[column].clone();
                     }
@@ -474,10 +452,7 @@ impl Reader {
     }
 
     /// One number for each fingerprint; none without a statement.
-    async fn figures(
-        &self,
-        statement: Option<String>,
-    ) -> Result<BTreeMap<String, i64>, QueryError> {
+    async fn figures(&self, statement: Option<Sql>) -> Result<BTreeMap<String, i64>, QueryError> {
         let Some(statement) = statement else {
             return Ok(BTreeMap::new());
         };

@@ -5,9 +5,11 @@ use serde::{Deserialize, Serialize};
 use watershed_panels::Labels;
 use watershed_query::QueryError;
 use watershed_schema::conventions::LEVELS;
+use watershed_schema::sql;
+use watershed_schema::sql::Sql;
 use watershed_supervision::boxed;
 
-use crate::selection::{between, list};
+use crate::selection::between;
 use crate::summaries::{self, DURATIONS, VOLUME, Wanted};
 use crate::{Reader, Selection};
 
@@ -50,12 +52,15 @@ impl Reader {
                 format!("{bucket_ms} is too small for this range, the minimum is {least_ms}");
             return Err(QueryError::invalid("bucket_ms", message));
         }
-        let (summary, bucket_us) = match by {
-            Key::Level => (&VOLUME, bucket_ms.saturating_mul(1_000)),
-            Key::Duration => (&DURATIONS, bucket_ms.saturating_mul(1_000)),
-        };
+        let bucket_us = bucket_ms.saturating_mul(1_000);
         let mut conditions = summaries::conditions(&selection.search, &Labels::new())?;
-        conditions.push(summary.condition());
+        let summary = match by {
+            Key::Level => &VOLUME,
+            Key::Duration => {
+                conditions.push(DURATIONS.condition());
+                &DURATIONS
+            }
+        };
         let wanted = Wanted {
             times: &between(selection.from_us, selection.to_us),
             length_us,
@@ -65,19 +70,19 @@ impl Reader {
         };
         let rows = summary.read_or_events(&wanted, true);
         let key = match by {
-            Key::Level => format!(
-                "CASE WHEN log_level IN ({}) THEN log_level ELSE 'other' END",
-                list(LEVELS.map(|names| names[0]))
+            Key::Level => sql!(
+                "CASE WHEN log_level IN ({levels}) THEN log_level ELSE 'other' END",
+                levels = Sql::list(LEVELS.map(|names| names[0]))
             ),
-            Key::Duration => rows.key.to_owned(),
+            Key::Duration => rows.key.into(),
         };
-        self.select(format!(
+        self.select(sql!(
             "SELECT bucket * {bucket_ms} AS time_ms, CAST(own AS TEXT) AS key, events FROM (
-               SELECT {} / {bucket_us} AS bucket, {key} AS own, {} AS events FROM {} GROUP BY 1, 2)
-             ORDER BY bucket, own",
-            rows.micros,
-            rows.count(),
-            rows.from
+               SELECT {micros} / {bucket_us} AS bucket, {key} AS own, {n} AS events FROM {from} GROUP BY 1, 2)
+             ORDER BY bucket, own", bucket_ms, bucket_us, key,
+            micros = rows.micros,
+            n = rows.count(),
+            from = rows.from
         ))
         .await
     }

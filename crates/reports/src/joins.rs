@@ -7,10 +7,11 @@ use serde::{Deserialize, Serialize};
 use watershed_alerts::EVENT_NAME;
 use watershed_query::QueryError;
 use watershed_schema::Placeholders;
+use watershed_schema::sql::Sql;
 use watershed_supervision::boxed;
 
-use crate::errors::sql::naming;
-use crate::selection::{between, list};
+use crate::exceptions::naming;
+use crate::selection::between;
 use crate::{Reader, time, whole};
 
 /// The newest events of each kind whose traces are looked up.
@@ -133,8 +134,8 @@ impl Reader {
         let is_truncated = events.len() > EVENTS_MAX;
         events.truncate(EVENTS_MAX);
         let open = || events.iter().filter(|event| !event.is_own_partner);
-        let traces = list(open().filter_map(|event| event.trace.as_deref()));
-        let wanted = list(open().filter_map(|event| event.wanted.as_deref()));
+        let traces = Sql::list(open().filter_map(|event| event.trace.as_deref()));
+        let wanted = Sql::list(open().filter_map(|event| event.wanted.as_deref()));
         let mut found = BTreeSet::new();
         if !traces.is_empty() {
             let sql = format!(

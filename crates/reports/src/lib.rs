@@ -9,9 +9,11 @@
 )]
 
 mod analytics;
+pub mod calls;
 mod draw;
 pub mod errors;
 mod exact;
+mod exceptions;
 pub mod health;
 pub mod histogram;
 pub mod joins;

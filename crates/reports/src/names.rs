@@ -2,7 +2,8 @@
 
 use watershed_panels::Labels;
 use watershed_query::QueryError;
-use watershed_schema::sql::literal;
+use watershed_schema::sql;
+use watershed_schema::sql::Sql;
 use watershed_traces::Scope;
 use watershed_traces::span::{Names, UNKNOWN_SERVICE};
 
@@ -11,7 +12,7 @@ use crate::summaries::{self, NAMES, SPAN_NAMES, Wanted};
 const NAMES_MAX: usize = 10_000;
 
 /// SQL for the number `n` and the `latest` time of the events of a search, by their type, service and name.
-pub fn names_sql(times: &str, search: &str) -> Result<String, QueryError> {
+pub fn names_sql(times: &Sql, search: &str) -> Result<Sql, QueryError> {
     let wanted = Wanted {
         times,
         length_us: 0,
@@ -25,29 +26,29 @@ pub fn names_sql(times: &str, search: &str) -> Result<String, QueryError> {
     } else {
         "timestamp"
     };
-    Ok(format!(
-        "SELECT event_type, service_name, event_name, {} AS n, max({latest}) AS latest FROM {} GROUP BY 1, 2, 3",
-        rows.count(),
-        rows.from
+    Ok(sql!(
+        "SELECT event_type, service_name, event_name, {n} AS n, max({latest}) AS latest FROM {from} GROUP BY 1, 2, 3",
+        latest,
+        n = rows.count(),
+        from = rows.from
     ))
 }
 
 /// The statement for [`Names::read`].
 #[must_use]
-pub fn span_names_sql(names: Names, scope: &Scope) -> String {
+pub fn span_names_sql(names: Names, scope: &Scope) -> Sql {
     let (column, absent, kind) = match names {
         Names::Services => ("service_name", UNKNOWN_SERVICE, ""),
         Names::Operations => ("event_name", "", ""),
         Names::OperationsWithKinds => ("event_name", "", ", span_kind"),
     };
-    let mut all = scope.clone();
-    let condition = match std::mem::take(&mut all.service).as_str() {
-        "" => "true".to_owned(),
-        service => format!("service_name = {}", literal(service)),
-    };
-    format!(
-        "SELECT DISTINCT coalesce({column}, '{absent}') AS name{kind} FROM {} WHERE {condition} \
+    sql!(
+        "SELECT DISTINCT coalesce({column}, '{absent}') AS name{kind} FROM {rows} \
          ORDER BY name{kind} LIMIT {NAMES_MAX}",
-        SPAN_NAMES.table(&all.condition(), None)
+        column,
+        absent,
+        kind,
+        NAMES_MAX,
+        rows = SPAN_NAMES.of_scope(scope, None)
     )
 }

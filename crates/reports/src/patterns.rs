@@ -10,11 +10,13 @@ use watershed_panels::Labels;
 use watershed_query::{QueryError, Subset};
 use watershed_schema::conventions::LEVELS;
 use watershed_schema::proto::Largest;
+use watershed_schema::sql;
+use watershed_schema::sql::Sql;
 use watershed_supervision::boxed;
 
 use crate::Reader;
 use crate::exact::Exact;
-use crate::selection::{Axis, MICROS, Selection, between, list, time, trend};
+use crate::selection::{Axis, MICROS, Selection, between, time, trend};
 use crate::summaries::{self, HOUR, MINUTES_5, PATTERNS, RANGE_US_MIN, Wanted};
 
 /// The templates that are merged; rarer ones are left out.
@@ -148,12 +150,12 @@ impl Reader {
             return Ok(());
         };
         let times = Vec::from_iter(patterns.iter().map(|pattern| time(pattern.last_us)));
-        let sql = format!(
+        let sql = sql!(
             "SELECT log_template(log_message) AS template, left(min(log_message), 1000) AS example FROM events
-             WHERE {} AND timestamp IN ({}) AND log_template(log_message) IS NOT NULL
-             GROUP BY 1 ORDER BY count(*) DESC LIMIT {TEMPLATES_MAX}",
-            selection.condition(from_us),
-            list(times.iter().map(String::as_str)),
+             WHERE {selected} AND timestamp IN ({times}) AND log_template(log_message) IS NOT NULL
+             GROUP BY 1 ORDER BY count(*) DESC LIMIT {TEMPLATES_MAX}", TEMPLATES_MAX,
+            selected = selection.condition(from_us),
+            times = Sql::list(times.iter().map(String::as_str)),
         );
         let near = self.within(Subset::Times(
             patterns.iter().map(|pattern| pattern.last_us).collect(),
@@ -171,7 +173,7 @@ impl Reader {
 }
 
 /// SQL for the number `n` and the `last_us` of the lines of each template, service, level and bucket.
-fn parts(selection: &Selection, may_estimate: bool) -> Result<String, QueryError> {
+fn parts(selection: &Selection, may_estimate: bool) -> Result<Sql, QueryError> {
     let (from_us, length_us) = (selection.from_us, selection.to_us - selection.from_us);
     let mut conditions = summaries::conditions(&selection.search, &Labels::new())?;
     conditions.push(PATTERNS.condition());
@@ -195,50 +197,55 @@ fn parts(selection: &Selection, may_estimate: bool) -> Result<String, QueryError
         .zip(before)
         .filter(|_| may_estimate && length_us >= RANGE_US_MIN)
     else {
-        return Ok(format!(
-            "SELECT log_template(log_message) AS template, service_name, log_level, {} AS bucket,
-               count(*) AS n, max({MICROS}) AS last_us FROM {} GROUP BY 1, 2, 3, 4",
-            selection.bucket(MICROS),
-            wanted(&between(from_us - length_us, selection.to_us))
+        return Ok(sql!(
+            "SELECT log_template(log_message) AS template, service_name, log_level, {bucket} AS bucket,
+               count(*) AS n, max({MICROS}) AS last_us FROM {from} GROUP BY 1, 2, 3, 4", MICROS,
+            bucket = selection.bucket(MICROS),
+            from = wanted(&between(from_us - length_us, selection.to_us))
                 .events()
                 .from
         ));
     };
     // The lines of a step that is in two buckets are taken to be evenly spaced.
     let (first, last) = (selection.bucket("first_us"), selection.bucket("last_us"));
-    let late = format!(
-        "CASE WHEN {first} = {last} THEN n ELSE least(1 + (n - 1) * (last_us - {from_us} - {last} * {}) \
+    let late = sql!(
+        "CASE WHEN {first} = {last} THEN n ELSE least(1 + (n - 1) * (last_us - {from_us} - {last} * {width_us}) \
          / greatest(last_us - first_us, 1), n - 1) END",
-        selection.bucket_us()
+        first,
+        last,
+        from_us,
+        width_us = selection.bucket_us()
     );
-    Ok(format!(
+    Ok(sql!(
         "SELECT template, service_name, log_level, unnest([first, last]) AS bucket, unnest([n - late, late]) AS n, last_us
-         FROM (SELECT key AS template, service_name, log_level, {first} AS first, {last} AS last, n, {late} AS late, last_us FROM {})
-         UNION ALL SELECT key, service_name, log_level, -1, n, last_us FROM {}",
-        now.from, before.from
+         FROM (SELECT key AS template, service_name, log_level, {first} AS first, {last} AS last, n, {late} AS late, last_us FROM {now})
+         UNION ALL SELECT key, service_name, log_level, -1, n, last_us FROM {before}", first, last, late,
+        now = now.from, before = before.from
     ))
 }
 
-fn statement(selection: &Selection, may_estimate: bool) -> Result<String, QueryError> {
+fn statement(selection: &Selection, may_estimate: bool) -> Result<Sql, QueryError> {
     // One more than a rule takes shows that there are more.
-    let names = |column: &str, count_max: usize| {
-        format!(
+    let names = |column: &'static str, count_max: usize| {
+        sql!(
             "array_slice(array_sort(array_agg(DISTINCT CASE WHEN bucket >= 0
-               THEN left(coalesce({column}, ''), {NAME_CHARACTERS_MAX}) END), 'ASC', 'NULLS LAST'), 1, {})",
-            count_max + 1
+               THEN left(coalesce({column}, ''), {NAME_CHARACTERS_MAX}) END), 'ASC', 'NULLS LAST'), 1, {limit})", column, NAME_CHARACTERS_MAX,
+            limit = count_max + 1
         )
     };
     let levels = names("lower(log_level)", LEVELS_MAX);
     let services = names("service_name", SERVICES_MAX);
-    Ok(format!(
+    Ok(sql!(
         "SELECT template, sum(CASE WHEN bucket < 0 THEN 0 ELSE n END) AS count,
            sum(CASE WHEN bucket < 0 THEN n ELSE 0 END) AS previous_count,
            {levels} AS levels, {services} AS services,
-           max(last_us) AS last_us, {} AS trend
-         FROM ({}) GROUP BY 1 ORDER BY 2 DESC, 3 DESC, 1 LIMIT {}",
-        trend(),
-        parts(selection, may_estimate)?,
-        TEMPLATES_MAX + 1
+           max(last_us) AS last_us, {trend} AS trend
+         FROM ({parts}) GROUP BY 1 ORDER BY 2 DESC, 3 DESC, 1 LIMIT {limit}",
+        levels,
+        services,
+        trend = trend(),
+        parts = parts(selection, may_estimate)?,
+        limit = TEMPLATES_MAX + 1
     ))
 }
 

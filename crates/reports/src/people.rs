@@ -3,11 +3,12 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_query::QueryError;
-use watershed_schema::sql::literal;
+use watershed_schema::sql;
+use watershed_schema::sql::{Sql, literal};
 use watershed_supervision::boxed;
 
-use crate::errors::sql::unnamed;
-use crate::selection::{MICROS, Selection, between, list};
+use crate::errors::statements::unnamed;
+use crate::selection::{MICROS, Selection, between};
 use crate::summaries::PREPARED_US;
 use crate::{Reader, whole};
 
@@ -113,7 +114,7 @@ impl Reader {
             let message = format!("has {} bytes, limit {WHO_BYTES_MAX}", who.len());
             return Err(QueryError::invalid("who", message));
         }
-        let (exact, mut events, mut total) = (literal(who), "true".to_owned(), None);
+        let (exact, mut events, mut total) = (literal(who), Sql::from("true"), None);
         let ids = if who.is_empty() {
             events = selection.condition(selection.from_us);
             let ids = self.newest_persons(selection).await?;
@@ -167,7 +168,7 @@ impl Reader {
                  (person_id = anonymous_id) IS NOT TRUE OR (person_id = actor_id) IS TRUE AS is_user
                FROM events WHERE {events} AND person_id IN ({})) AS own ON trace = trace_id
              GROUP BY 1 ORDER BY person_id = {exact} DESC, last_seen DESC, person_id",
-            list(ids.iter().map(String::as_str))
+            Sql::list(ids.iter().map(String::as_str))
         );
         let persons: Vec<Person> = self.select(sql).await?;
         let (listed, total) = (persons.len() as u64, total.map(|total| total.n));
@@ -230,7 +231,11 @@ impl Reader {
             &selection.search,
             &whole::around(from_us, to_us),
         )? {
-            Some(whole) => format!("{} AND {whole}", between(from_us, to_us)),
+            Some(whole) => sql!(
+                "{times} AND {whole}",
+                whole,
+                times = between(from_us, to_us)
+            ),
             None => selection.condition(from_us),
         };
         let sql = format!(
@@ -263,7 +268,7 @@ impl Reader {
                max(geo_country) AS country, count(*) FILTER (WHERE event_type = 'page') AS pages,
                count(*) FILTER (WHERE event_type <> 'replay') AS events, {ERRORS}, bool_or(event_type = 'replay') AS recorded
              FROM events WHERE session_id IN ({}) GROUP BY 1 ORDER BY started DESC, session_id",
-            list(ids.iter().map(String::as_str))
+            Sql::list(ids.iter().map(String::as_str))
         );
         self.select(sql).await
     }

@@ -1,5 +1,7 @@
 //! Runs the statements of reports for one tenant.
 
+use std::ops::Deref;
+
 use arrow::array::RecordBatch;
 use arrow::json::ArrayWriter;
 use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
@@ -7,6 +9,7 @@ use serde::de::DeserializeOwned;
 use watershed_memory::request;
 use watershed_query::{Engine, ErrorKind, QueryError, batch_bytes};
 use watershed_schema::TenantId;
+use watershed_schema::sql::Sql;
 
 /// The reports of a tenant. Its creator has checked that the caller may read them.
 #[derive(Clone)]
@@ -46,14 +49,17 @@ impl Reader {
     /// Runs a statement that packs its events into one value, or if that is too large, one that can spill.
     pub(crate) async fn select_packed<T: DeserializeOwned>(
         &self,
-        packed: String,
-        spilling: String,
+        packed: Sql,
+        spilling: Sql,
     ) -> Result<Vec<T>, QueryError> {
         or_if_too_large(self.select(packed), self.select(spilling)).await
     }
 
     /// Runs a statement that limits its result, and reads each row as a struct.
-    pub async fn select<T: DeserializeOwned>(&self, sql: String) -> Result<Vec<T>, QueryError> {
+    pub async fn select<T: DeserializeOwned>(
+        &self,
+        sql: impl Deref<Target = str>,
+    ) -> Result<Vec<T>, QueryError> {
         let (mut batches, mut rows) = (self.batches(&sql).await?, Vec::new());
         while let Some(batch) = batches.try_next().await? {
             let mut json = ArrayWriter::new(Vec::new());

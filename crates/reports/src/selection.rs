@@ -3,7 +3,8 @@
 use chrono::{DateTime, SecondsFormat};
 use schemars::JsonSchema;
 use serde::Serialize;
-use watershed_schema::sql::literal;
+use watershed_schema::sql;
+use watershed_schema::sql::{Fragment, Sql};
 
 const BUCKETS: i64 = 30;
 /// SQL for the time of an event.
@@ -35,10 +36,14 @@ impl Selection {
     }
 
     /// The SQL condition for the search, from `from_us` to the end of the range.
-    pub(crate) fn condition(&self, from_us: i64) -> String {
+    pub(crate) fn condition(&self, from_us: i64) -> Sql {
         let range = between(from_us, self.to_us);
         if self.has_search() {
-            format!("{range} AND search({})", literal(&self.search))
+            sql!(
+                "{range} AND search({text})",
+                range,
+                text = Sql::text(&self.search)
+            )
         } else {
             range
         }
@@ -49,11 +54,15 @@ impl Selection {
     }
 
     /// SQL for the bucket of a time in microseconds. It is -1 before the range.
-    pub(crate) fn bucket(&self, micros: &str) -> String {
+    pub(crate) fn bucket(&self, micros: impl Fragment) -> Sql {
         let (width, last) = (self.bucket_us(), BUCKETS - 1);
         let origin = self.from_us - width;
-        format!(
-            "least(greatest(CAST(({micros} - ({origin})) / {width} AS BIGINT) - 1, -1), {last})"
+        sql!(
+            "least(greatest(CAST(({micros} - ({origin})) / {width} AS BIGINT) - 1, -1), {last})",
+            micros,
+            origin,
+            width,
+            last
         )
     }
 
@@ -67,15 +76,15 @@ impl Selection {
 }
 
 /// SQL for a list with the sum of the column `n` for each value of the column `bucket`.
-pub(crate) fn trend() -> String {
-    let sums = (0..BUCKETS).map(|at| format!("sum(CASE WHEN bucket = {at} THEN n ELSE 0 END)"));
-    format!("make_array({})", Vec::from_iter(sums).join(", "))
+pub(crate) fn trend() -> Sql {
+    let sums = (0..BUCKETS).map(|at| sql!("sum(CASE WHEN bucket = {at} THEN n ELSE 0 END)", at));
+    sql!("make_array({sums})", sums = Sql::join(sums, ", "))
 }
 
 /// The SQL condition for a range with inclusive bounds.
-pub(crate) fn between(from_us: i64, to_us: i64) -> String {
-    let (from, to) = (time(from_us.max(0)), time(to_us));
-    format!("timestamp >= '{from}' AND timestamp <= '{to}'")
+pub(crate) fn between(from_us: i64, to_us: i64) -> Sql {
+    let [from, to] = [from_us.max(0), to_us].map(|at_us| Sql::text(&time(at_us)));
+    sql!("timestamp >= {from} AND timestamp <= {to}", from, to)
 }
 
 /// RFC 3339.
@@ -83,9 +92,4 @@ pub(crate) fn between(from_us: i64, to_us: i64) -> String {
 pub fn time(micros: i64) -> String {
     let time = DateTime::from_timestamp_micros(micros).unwrap_or_default();
     time.to_rfc3339_opts(SecondsFormat::Micros, true)
-}
-
-/// Texts for `IN (…)`.
-pub(crate) fn list<'a>(texts: impl IntoIterator<Item = &'a str>) -> String {
-    Vec::from_iter(texts.into_iter().map(literal)).join(", ")
 }

@@ -8,7 +8,8 @@ use std::ops::Range;
 use arrow::error::ArrowError;
 use schemars::JsonSchema;
 use serde::Serialize;
-use watershed_schema::sql::literal;
+use watershed_schema::sql;
+use watershed_schema::sql::Sql;
 use watershed_traces::{Error, Figures, Scope, Table, Tallies, Tally, time};
 
 use crate::selection::MICROS;
@@ -63,29 +64,26 @@ pub struct Report {
 
 /// The statement for [`Report::of`]. The groups are operations if the scope names a service.
 #[must_use]
-pub fn sql(scope: &Scope) -> String {
+pub fn sql(scope: &Scope) -> Sql {
     let steps = Steps::of(scope);
     let step = match steps.origin_us() {
         0 => step_sql(steps.counted_us),
-        origin_us => format!("({MICROS} - ({origin_us})) / {}", steps.counted_us),
+        origin_us => sql!(
+            "({MICROS} - ({origin_us})) / {step_us}",
+            MICROS,
+            origin_us,
+            step_us = steps.counted_us
+        ),
     };
     let summary = if scope.service.is_empty() {
         SERVICES
     } else {
         OPERATIONS
     };
-    let (mut anywhere, mut place) = (scope.clone(), "true".to_owned());
-    for (column, value) in [
-        ("service_namespace", &mut anywhere.namespace),
-        ("resource_ns", &mut anywhere.environment),
-    ] {
-        let is_shared = scope.search.is_empty() && summary.dimensions.contains(column);
-        if is_shared && !value.is_empty() {
-            place = format!("{place} AND {column} = {}", literal(&std::mem::take(value)));
-        }
-    }
-    let table = summary.table(&anywhere.condition(), Some(&step));
-    format!("SELECT tallies FROM {table} WHERE {place}")
+    sql!(
+        "SELECT tallies FROM {rows}",
+        rows = summary.of_scope(scope, Some(step))
+    )
 }
 
 /// The division of a time range into round steps.

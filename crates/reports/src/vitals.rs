@@ -4,10 +4,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_panels::Labels;
 use watershed_query::{QueryError, search_field};
+use watershed_schema::sql;
+use watershed_schema::sql::Sql;
 use watershed_supervision::boxed;
 
 use crate::Reader;
-use crate::selection::{MICROS, Selection, between, list};
+use crate::selection::{MICROS, Selection, between};
 use crate::summaries::{self, VITALS, Wanted, all_of};
 
 const GROUPS_MAX: usize = 200;
@@ -84,35 +86,33 @@ struct Row {
 /// SQL for the last report of each page view, with its `name`, its value `final` and the `columns`, which take SQL for
 /// its time. The conditions apply to that report, and not to those that it replaced.
 pub(crate) fn finals(
-    columns: impl Fn(&str) -> String,
+    columns: impl Fn(&Sql) -> Sql,
     names: &[&str],
     wanted: &Wanted<'_>,
     may_read: bool,
-) -> (String, bool) {
-    let (names, is_match) = (
-        list(names.iter().copied()),
-        all_of("true", wanted.conditions),
-    );
+) -> (Sql, bool) {
+    let (names, is_match) = (Sql::list(names.iter().copied()), all_of(wanted.conditions));
     if may_read && VITALS.covers(wanted.conditions.iter().chain(wanted.values)) {
         let texts = VITALS.packed.split(' ').chain(["name"]);
-        let texts = texts.map(|name| format!("CAST(get_field(one, '{name}') AS TEXT) AS {name}, "));
-        let sql = format!(
-            "SELECT {}, name, final FROM (SELECT {}get_field(one, 'at_us') AS at_us, get_field(one, 'final') AS final
-               FROM (SELECT unnest(finals) AS one FROM {})) WHERE name IN ({names}) AND {is_match}",
-            columns("at_us"),
-            String::from_iter(texts),
-            VITALS.table(wanted.times, None)
+        let texts =
+            texts.map(|name| sql!("CAST(get_field(one, '{name}') AS TEXT) AS {name}, ", name));
+        let sql = sql!(
+            "SELECT {columns}, name, final FROM (SELECT {texts}get_field(one, 'at_us') AS at_us, get_field(one, 'final') AS final
+               FROM (SELECT unnest(finals) AS one FROM {table})) WHERE name IN ({names}) AND {is_match}", names, is_match,
+            columns = columns(&"at_us".into()),
+            texts = Sql::join(texts, ""),
+            table = VITALS.table(wanted.times, None)
         );
         return (sql, true);
     }
-    let sql = format!(
+    let sql = sql!(
         "SELECT * FROM (
-           SELECT {}, vital_name AS name, vital_value AS final, {is_match} AS is_match,
+           SELECT {columns}, vital_name AS name, vital_value AS final, {is_match} AS is_match,
              row_number() OVER (PARTITION BY vital_name, coalesce(span_id, id) ORDER BY timestamp DESC, vital_value DESC) AS age
-           FROM events WHERE event_type = 'vital' AND vital_name IN ({names}) AND vital_value IS NOT NULL AND {})
-         WHERE age = 1 AND is_match",
-        columns(MICROS),
-        wanted.times
+           FROM events WHERE event_type = 'vital' AND vital_name IN ({names}) AND vital_value IS NOT NULL AND {times})
+         WHERE age = 1 AND is_match", is_match, names,
+        columns = columns(&MICROS.into()),
+        times = wanted.times
     );
     (sql, false)
 }
@@ -126,16 +126,20 @@ impl Reader {
         by: Option<&str>,
         step_ms: Option<u32>,
     ) -> Result<WebVitals, QueryError> {
-        let value = by.map_or(Ok("NULL".to_owned()), search_field)?;
+        let value = by.map_or(Ok("NULL".into()), search_field)?;
         if step_ms == Some(0) {
             return Err(QueryError::invalid(
                 "step_ms",
                 "0 is too small, the minimum is 1",
             ));
         }
-        let at_ms = |micros: &str| match step_ms {
-            Some(step_ms) => format!("{micros} / {step_ms}000 * {step_ms} AS at_ms"),
-            None => "CAST(NULL AS BIGINT) AS at_ms".to_owned(),
+        let at_ms = |micros: &Sql| match step_ms {
+            Some(step_ms) => sql!(
+                "{micros} / {step_ms}000 * {step_ms} AS at_ms",
+                micros,
+                step_ms
+            ),
+            None => "CAST(NULL AS BIGINT) AS at_ms".into(),
         };
         let wanted = Wanted {
             times: &between(selection.from_us, selection.to_us),
@@ -144,26 +148,39 @@ impl Reader {
             values: std::slice::from_ref(&value),
             bucket_us: None,
         };
-        let columns = |micros: &str| {
+        let columns = |micros: &Sql| {
             let at_ms = at_ms(micros);
-            format!("left(CAST({value} AS TEXT), {VALUE_CHARS_MAX}) AS value, {at_ms}")
+            sql!(
+                "left(CAST({value} AS TEXT), {VALUE_CHARS_MAX}) AS value, {at_ms}",
+                value,
+                VALUE_CHARS_MAX,
+                at_ms
+            )
         };
         let [(packed, is_packed), (finals, _)] = [true, false]
             .map(|may_read| finals(columns, &METRICS.map(|it| it.name), &wanted, may_read));
         let [good, poor] =
             [|it: Metric| it.good, |it: Metric| it.poor].map(|limit: fn(Metric) -> f64| {
-                let branches = METRICS
-                    .map(|metric| format!("WHEN '{}' THEN {:e}", metric.name, limit(metric)));
-                format!("CASE name {} END", branches.join(" "))
+                let branches = METRICS.map(|metric| {
+                    sql!(
+                        "WHEN '{name}' THEN {value:e}",
+                        name = metric.name,
+                        value = limit(metric)
+                    )
+                });
+                sql!(
+                    "CASE name {branches} END",
+                    branches = Sql::join(branches, " ")
+                )
             });
-        let sql = |finals: &str| {
-            format!(
+        let sql = |finals: &Sql| {
+            sql!(
             "SELECT *, CASE WHEN p75 > {poor} THEN 'poor' WHEN p75 > {good} THEN 'needs-improvement' ELSE 'good' END AS rating,
                sum(samples) OVER (PARTITION BY value, at_ms) AS total
              FROM (SELECT value, at_ms, name, {P75} AS p75, count(*) AS samples, count(*) FILTER (WHERE final <= {good}) AS good,
                  count(*) FILTER (WHERE final > {poor}) AS poor FROM ({finals}) GROUP BY 1, 2, 3)
-             ORDER BY total DESC, value, at_ms, name LIMIT {}",
-            (GROUPS_MAX + 1) * METRICS.len()
+             ORDER BY total DESC, value, at_ms, name LIMIT {limit}", poor, good, P75, finals,
+            limit = (GROUPS_MAX + 1) * METRICS.len()
         )
         };
         let rows = match is_packed {

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use watershed_query::{QueryError, SearchTerm, search_terms};
+use watershed_schema::sql;
+use watershed_schema::sql::Sql;
 use watershed_traces::Scope;
 
 use crate::selection::between;
@@ -13,26 +15,30 @@ pub(crate) const MARGIN_US: i64 = 3_600_000_000;
 const SCANS_MAX: usize = 3;
 
 /// The SQL condition for the times of those events.
-pub(crate) fn around(from_us: i64, to_us: i64) -> String {
+pub(crate) fn around(from_us: i64, to_us: i64) -> Sql {
     between(from_us - MARGIN_US, to_us + MARGIN_US)
 }
 
 /// The values of the column `key` that have an event for each of the conditions.
-pub(crate) fn having(key: &str, conditions: &[&str], times: &str) -> String {
-    let any = conditions.join(") OR (");
-    let each = conditions.join(") AND bool_or(");
-    format!(
-        "SELECT {key} FROM events WHERE {times} AND {key} IS NOT NULL AND (({any})) GROUP BY 1 HAVING bool_or({each})"
+pub(crate) fn having(key: &'static str, conditions: &[&Sql], times: &Sql) -> Sql {
+    let any = Sql::join(conditions, ") OR (");
+    let each = Sql::join(conditions, ") AND bool_or(");
+    sql!(
+        "SELECT {key} FROM events WHERE {times} AND {key} IS NOT NULL AND (({any})) GROUP BY 1 HAVING bool_or({each})",
+        key,
+        times,
+        any,
+        each
     )
 }
 
 /// The SQL condition for the events whose trace or session matches a search. `None` if the search
 /// needs only one event, which is faster to find.
 pub(crate) fn condition(
-    key: &str,
+    key: &'static str,
     search: &str,
-    times: &str,
-) -> Result<Option<String>, QueryError> {
+    times: &Sql,
+) -> Result<Option<Sql>, QueryError> {
     let terms = search_terms(search, &BTreeMap::new())?;
     if let []
     | [
@@ -45,20 +51,30 @@ pub(crate) fn condition(
     }
     let [wanted, unwanted] = [false, true].map(|is_negated| {
         let some = terms.iter().filter(|term| term.is_negated == is_negated);
-        Vec::from_iter(some.map(|term| term.condition.as_str()))
+        Vec::from_iter(some.map(|term| &term.condition))
     });
     let mut conditions = Vec::new();
     // With a scan for each term, the engine can start with the keys of a rare one.
     let scans = wanted.chunks(wanted.len().div_ceil(SCANS_MAX).max(1));
     let keys = scans.map(|some| having(key, some, times));
-    let keys =
-        keys.reduce(|all, next| format!("SELECT {key} FROM ({all}) WHERE {key} IN ({next})"));
-    conditions.extend(keys.map(|keys| format!("{key} IN ({keys})")));
+    let keys = keys.reduce(|all, next| {
+        sql!(
+            "SELECT {key} FROM ({all}) WHERE {key} IN ({next})",
+            key,
+            all,
+            next
+        )
+    });
+    conditions.extend(keys.map(|keys| sql!("{key} IN ({keys})", key, keys)));
     if !unwanted.is_empty() {
-        let any = format!("({})", unwanted.join(") OR ("));
-        conditions.push(format!("{key} NOT IN ({})", having(key, &[&any], times)));
+        let any = sql!("({any})", any = Sql::join(unwanted, ") OR ("));
+        conditions.push(sql!(
+            "{key} NOT IN ({keys})",
+            key,
+            keys = having(key, &[&any], times)
+        ));
     }
-    Ok(Some(conditions.join(" AND ")))
+    Ok(Some(Sql::join(conditions, " AND ")))
 }
 
 /// The spans of the traces that match the scope's search as a whole.

@@ -84,7 +84,9 @@ impl Service {
         );
         let statements = self
             .engine
-            .run_query(|engine| async move { summaries::statements(end_us, engine.placeholders()) })
+            .run_query(
+                |engine| async move { Ok(summaries::statements(end_us, engine.placeholders())) },
+            )
             .await?;
         Ok(work
             .for_views(&tenants, &statements, end_us)

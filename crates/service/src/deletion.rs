@@ -14,6 +14,7 @@ use futures::TryStreamExt as _;
 use watershed_access::{Access, Caller, Refusal};
 use watershed_actors::{DELETION_CANCELLED, MaintenanceError};
 use watershed_query::Param;
+use watershed_schema::sql::Sql;
 use watershed_schema::{DeletedRows, TenantId, proto};
 use watershed_supervision::boxed;
 
@@ -208,12 +209,12 @@ impl Service {
     async fn each_batch(
         &self,
         caller: &Caller,
-        sql: String,
+        sql: Sql,
         params: Vec<&str>,
         mut take: impl FnMut(&RecordBatch),
     ) -> Result<(), Refusal> {
         let statement = Statement {
-            sql,
+            sql: sql.into(),
             params: params
                 .into_iter()
                 .map(|text| Param::Text(text.to_owned()))

@@ -81,6 +81,7 @@ pub use watershed_query::{
     Description, Encoder, JsonPathsRequest, Listing, Lookup, Param, ParquetWriter, PromQuery,
     Watch, function_names, request_threads,
 };
+pub use watershed_reports::calls::OutgoingCalls;
 pub use watershed_reports::errors::{ErrorDetails, ErrorGroups, ErrorStatus};
 pub use watershed_reports::health::Health as ServiceHealth;
 pub use watershed_reports::histogram::{Cell as HistogramCell, Key as HistogramKey};

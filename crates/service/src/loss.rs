@@ -11,7 +11,8 @@ use watershed_query::{Param, SqlQuery};
 use watershed_reports::time;
 use watershed_schema::TenantId;
 use watershed_schema::proto::{Loss, LossExample, LossGroup};
-use watershed_schema::sql::literal;
+use watershed_schema::sql;
+use watershed_schema::sql::Sql;
 
 use crate::Service;
 use crate::failure::Failures;
@@ -28,10 +29,10 @@ const TEXT_CHARS_MAX: usize = 200;
 #[derive(Default)]
 pub(crate) struct Candidates<'a> {
     /// SQL, with `$1`, `$2`, …
-    pub(crate) condition: &'a str,
+    pub(crate) condition: Sql,
     pub(crate) params: &'a [&'a str],
     /// The columns of text that the test reads.
-    pub(crate) columns: &'a [&'a str],
+    pub(crate) columns: &'a [&'static str],
     /// A regular expression for a secret, which the result must not show.
     pub(crate) secret: Option<&'a str>,
 }
@@ -66,20 +67,26 @@ pub(crate) fn text_at(texts: &dyn Array, row: usize) -> Option<&str> {
 }
 
 impl Candidates<'_> {
-    fn shown(&self, text: &str) -> String {
+    fn shown(&self, text: &'static str) -> Sql {
         let text = self.secret.map_or_else(
-            || text.to_owned(),
-            |secret| format!("regexp_replace({text}, {}, '***', 'g')", literal(secret)),
+            || text.into(),
+            |secret| {
+                sql!(
+                    "regexp_replace({text}, {secret}, '***', 'g')",
+                    text,
+                    secret = Sql::text(secret)
+                )
+            },
         );
-        format!("left({text}, {TEXT_CHARS_MAX})")
+        sql!("left({text}, {TEXT_CHARS_MAX})", text, TEXT_CHARS_MAX)
     }
 
     /// The columns by which rows are grouped and tested.
-    fn keys(&self) -> String {
+    fn keys(&self) -> Sql {
         let service = self.shown("service_name");
         let own = self.columns.iter().filter(|name| **name != "event_type");
-        let own = String::from_iter(own.map(|name| format!(", {name}")));
-        format!("event_type, {service} AS service{own}")
+        let own = Sql::join(own.map(|name| sql!(", {name}", name)), "");
+        sql!("event_type, {service} AS service{own}", service, own)
     }
 }
 
@@ -90,7 +97,7 @@ impl Service {
         &self,
         caller: &Caller,
         tenant: &TenantId,
-        condition: &str,
+        condition: Sql,
     ) -> Result<Loss, Refusal> {
         let all = Candidates {
             condition,
@@ -108,17 +115,18 @@ impl Service {
         test: Option<&(dyn Fn(Texts<'_>) -> bool + Sync)>,
         count: &mut (dyn FnMut(Texts<'_>, u64) + Send),
     ) -> Result<Loss, Refusal> {
-        let (condition, keys) = (candidates.condition, candidates.keys());
+        let (condition, keys) = (&candidates.condition, candidates.keys());
         let passes = |row: Texts<'_>| test.is_none_or(|test| test(row));
         let others = candidates
             .columns
             .iter()
             .filter(|name| **name != "event_type");
-        let places = Vec::from_iter((5..7 + others.count()).map(|place| place.to_string()));
-        let sql = format!(
+        let sql = sql!(
             "SELECT count(*), count(CASE WHEN is_error THEN 1 END), CAST(min(timestamp) AS BIGINT), \
-             CAST(max(timestamp) AS BIGINT), {keys} FROM events WHERE {condition} GROUP BY {}",
-            places.join(", ")
+             CAST(max(timestamp) AS BIGINT), {keys} FROM events WHERE {condition} GROUP BY {places}",
+            keys,
+            condition,
+            places = Sql::join(5..7 + others.count(), ", ")
         );
         let (mut loss, mut groups) = (Loss::default(), BTreeMap::<_, (u64, u64)>::new());
         let (mut first_us, mut last_us) = (i64::MAX, i64::MIN);
@@ -160,12 +168,16 @@ impl Service {
             if left == 0 {
                 continue;
             }
-            let sql = format!(
+            let sql = sql!(
                 "SELECT CAST(timestamp AS BIGINT), {text} AS example, {keys} FROM events WHERE ({condition}) \
-                 AND is_error = {is_error} AND timestamp >= '{}' AND timestamp <= '{}' {}",
-                time(first_us),
-                time(last_us),
-                test.map_or_else(|| format!("LIMIT {left}"), |_| String::new()),
+                 AND is_error = {is_error} AND timestamp >= {from} AND timestamp <= {to} {limit}",
+                text,
+                keys,
+                condition,
+                is_error,
+                from = Sql::text(&time(first_us)),
+                to = Sql::text(&time(last_us)),
+                limit = test.map_or_else(|| sql!("LIMIT {left}", left), |_| Sql::default()),
             );
             let mut add_example = |row: Texts<'_>| {
                 if passes(row) {
@@ -190,13 +202,13 @@ impl Service {
         &self,
         caller: &Caller,
         tenant: &TenantId,
-        sql: String,
+        sql: Sql,
         params: &[&str],
         take: &mut (dyn FnMut(Texts<'_>) -> bool + Send),
     ) -> Result<(), Refusal> {
         let query = SqlQuery {
             tenant: tenant.clone(),
-            sql,
+            sql: sql.into(),
             params: Vec::from_iter(params.iter().map(|text| Param::Text((*text).to_owned()))),
             deadline: None,
         };

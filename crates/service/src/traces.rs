@@ -34,7 +34,7 @@ impl Service {
     #[boxed]
     pub async fn service_figures(&self, caller: &Caller, scope: Scope) -> Result<Bytes, Refusal> {
         let mut reading = Reading::new(self, caller);
-        let bins = reading.table(Some(services::sql(&scope))).await?;
+        let bins = reading.table(Some(services::sql(&scope).into())).await?;
         reading.respond(move || json(&Report::of(&scope, &bins).map_err(refusal)?))
     }
 
@@ -55,10 +55,29 @@ impl Service {
         Reading::new(self, caller).respond(move || json(&joins))
     }
 
+    /// The statements and the called hosts of a scope as JSON, or only the statements of one database system.
+    #[boxed]
+    pub async fn outgoing_calls(
+        &self,
+        caller: &Caller,
+        scope: Scope,
+        database: String,
+    ) -> Result<Bytes, Refusal> {
+        let run = |reader: Reader| async move { reader.calls(&scope, &database).await };
+        let calls = self.report(caller, run).await?;
+        Reading::new(self, caller).respond(move || json(&calls))
+    }
+
     /// The calls between services, as JSON.
     #[boxed]
-    pub async fn service_map(&self, caller: &Caller, scope: Scope) -> Result<Bytes, Refusal> {
-        self.service_map_as(caller, scope, |map| json(&map)).await
+    pub async fn service_map(
+        &self,
+        caller: &Caller,
+        scope: Scope,
+        is_exact: bool,
+    ) -> Result<Bytes, Refusal> {
+        self.service_map_as(caller, scope, is_exact, |map| json(&map))
+            .await
     }
 
     /// Makes a response of the calls between services.
@@ -66,13 +85,13 @@ impl Service {
         &self,
         caller: &Caller,
         scope: Scope,
+        is_exact: bool,
         encode: impl FnOnce(Map) -> Result<Vec<u8>, Refusal> + Send + 'static,
     ) -> Result<Bytes, Refusal> {
         let map = self
-            .report(
-                caller,
-                |reader| async move { reader.service_map(scope).await },
-            )
+            .report(caller, |reader| async move {
+                reader.service_map(scope, is_exact).await
+            })
             .await?;
         Reading::new(self, caller).respond(move || encode(map))
     }

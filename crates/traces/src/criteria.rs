@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use serde_json::Value;
-use watershed_schema::sql::literal;
+use watershed_schema::sql;
+use watershed_schema::sql::Sql;
 
 use crate::span::UNKNOWN_SERVICE;
 use crate::{Error, Scope};
@@ -42,17 +43,24 @@ impl Criteria {
         }
         let mut scope = Scope::of(self.from_us, self.to_us);
         if self.service == UNKNOWN_SERVICE {
-            let either = format!("(service_name IS NULL OR service_name = '{UNKNOWN_SERVICE}')");
+            let either = sql!(
+                "(service_name IS NULL OR service_name = '{UNKNOWN_SERVICE}')",
+                UNKNOWN_SERVICE
+            );
             scope.conditions.push(either);
         } else {
             scope.service.clone_from(&self.service);
         }
         if !self.operation.is_empty() {
-            (scope.conditions).push(format!("event_name = {}", literal(&self.operation)));
+            (scope.conditions).push(sql!(
+                "event_name = {name}",
+                name = Sql::text(&self.operation)
+            ));
         }
         for (operator, bound) in [(">=", self.duration_min), ("<=", self.duration_max)] {
             let ms = bound.map(|bound| bound.as_nanos() as f64 / 1e6);
-            (scope.conditions).extend(ms.map(|ms| format!("duration_ms {operator} {ms:e}")));
+            (scope.conditions)
+                .extend(ms.map(|ms| sql!("duration_ms {operator} {ms:e}", operator, ms)));
         }
         (scope.conditions).extend(self.tags.iter().map(|(key, value)| has_tag(key, value)));
         Ok(scope)
@@ -60,35 +68,47 @@ impl Criteria {
 }
 
 /// Some tags are not attributes, but fields of the span.
-fn has_tag(key: &str, value: &str) -> String {
-    let text = literal(value);
-    let has = |column: &str, path: &str| format!("json_has({column}, {}, {text})", literal(path));
+fn has_tag(key: &str, value: &str) -> Sql {
+    let text = Sql::text(value);
+    let has = |column: &'static str, path: &str| {
+        sql!(
+            "json_has({column}, {path}, {text})",
+            column,
+            text,
+            path = Sql::text(path)
+        )
+    };
     match (key, value) {
-        ("error", "true") => "is_error".to_owned(),
-        ("error", "false") => "NOT is_error".to_owned(),
-        ("span.kind", _) => format!("span_kind = {text}"),
-        ("otel.status_code", "OK") => "status_code = 1".to_owned(),
-        ("otel.status_code", "ERROR") => "status_code = 2".to_owned(),
+        ("error", "true") => "is_error".into(),
+        ("error", "false") => "NOT is_error".into(),
+        ("span.kind", _) => sql!("span_kind = {text}", text),
+        ("otel.status_code", "OK") => "status_code = 1".into(),
+        ("otel.status_code", "ERROR") => "status_code = 2".into(),
         ("otel.status_description", _) => has("data", "status_message"),
         ("w3c.tracestate", _) => has("data", "trace_state"),
         ("otel.scope.name", _) => has("context", "scope.name"),
         ("otel.scope.version", _) => has("context", "scope.version"),
-        _ => format!(
-            "({} OR {} OR {})",
-            has("attributes", key),
-            has("context", &format!("resource.{key}")),
-            in_span_events(key, value)
+        _ => sql!(
+            "({own} OR {of_resource} OR {of_events})",
+            own = has("attributes", key),
+            of_resource = has("context", &format!("resource.{key}")),
+            of_events = in_span_events(key, value)
         ),
     }
 }
 
 /// No path covers all elements of a list, so this looks for the member in the list's text.
-fn in_span_events(key: &str, value: &str) -> String {
+fn in_span_events(key: &str, value: &str) -> Sql {
     let key = Value::from(if key == "event" { "name" } else { key });
     let mut members = vec![format!("{key}:{}", Value::from(value))];
     if let Ok(Value::Number(_) | Value::Bool(_)) = serde_json::from_str(value) {
         members.extend([',', '}'].map(|end| format!("{key}:{value}{end}")));
     }
-    let has = |member: &String| format!("contains(json_get(data, 'events'), {})", literal(member));
-    Vec::from_iter(members.iter().map(has)).join(" OR ")
+    let has = |member: &String| {
+        sql!(
+            "contains(json_get(data, 'events'), {text})",
+            text = Sql::text(member)
+        )
+    };
+    Sql::join(members.iter().map(has), " OR ")
 }

@@ -1,17 +1,25 @@
 //! The calls between services, and from services to databases and outside hosts.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod edges;
+mod strata;
+
+use std::collections::BTreeSet;
 
 use schemars::JsonSchema;
 use serde::Serialize;
+use watershed_schema::sql;
+use watershed_schema::sql::Sql;
 
+use crate::event::Link;
 use crate::parents::Spans;
+use crate::table::Row;
 use crate::{Event, Kind, Scope, Table};
+pub use edges::{Edges, Exact};
+pub use strata::{Pick, Strata, Total, Weights};
 
 /// Above this number of spans, traces are sampled.
 pub const SPANS_MAX: u64 = 100_000;
 const ID_ENDINGS: i64 = 0x1_0000;
-const CALLS_MAX: usize = 500;
 
 /// The way in which a service is reached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
@@ -42,6 +50,8 @@ pub(crate) struct Call<'a, 'e> {
     pub(crate) via: Via,
     /// The number of calls that it represents.
     pub(crate) weight: f64,
+    /// The host that the caller's span names.
+    pub(crate) host: Option<&'a str>,
     pub(crate) caller: &'e Event<'e>,
     pub(crate) callee: &'e Event<'e>,
 }
@@ -54,7 +64,7 @@ pub struct Map {
     pub edges: Vec<Calls>,
     /// The number of further edges.
     pub edges_omitted: usize,
-    /// The share of the stored traces that was read. Counts are scaled up from it.
+    /// The share of the stored traces in the sample; 1 for an exact map. Rare calls are read besides.
     pub share: f64,
 }
 
@@ -68,12 +78,14 @@ pub struct Sample {
 }
 
 /// A span that has called one of the sample, and is not in it.
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Caller {
-    /// The service that has consumed its message. That may be much later.
-    pub consumer: Option<String>,
+    /// The service that it has called.
+    pub called: String,
     pub trace_id: String,
     pub span_id: String,
+    /// Whether it has sent a message, which may be consumed much later.
+    pub is_producer: bool,
     /// The start of the span that it has called.
     pub called_us: i64,
 }
@@ -106,71 +118,60 @@ impl Sample {
         Self { seen, endings }
     }
 
-    /// The statement for callers, each of which represents `weight` of those that are missing.
+    /// The statement for the callers in some traces. Its first column is their id.
     #[must_use]
-    pub fn callers_sql(scope: &Scope, weight: f64) -> String {
-        let (columns, condition) = (Event::COLUMNS, scope.condition());
-        format!(
-            "SELECT span_id, {columns}, CAST({weight} AS DOUBLE) AS caller_weight FROM events WHERE {condition} LIMIT {}",
-            10 * SPANS_MAX
+    pub fn callers_sql(scope: &Scope) -> Sql {
+        sql!(
+            "SELECT span_id, {columns}, called_host AS host FROM events WHERE {condition} LIMIT {limit}",
+            columns = Event::COLUMNS,
+            condition = scope.condition(),
+            limit = 10 * SPANS_MAX
         )
     }
 
     /// Up to [`SPANS_MAX`] callers that a table lacks, in order.
     #[must_use]
     pub fn missing_callers(table: &Table) -> Vec<Caller> {
-        let (events, mut missing) = (Event::all(table), Vec::new());
-        let spans = Spans::of(&events);
-        for (span, _) in events
-            .iter()
-            .zip(table.rows())
-            .filter(|(_, row)| row.is("is_sampled"))
-        {
-            let consumer = span.service.filter(|_| span.kind == Kind::Consumer);
-            let links = consumer.map(|_| span.links()).unwrap_or_default();
-            let linked = links.iter().map(|link| (&*link.trace_id, &*link.span_id));
-            let parent = span.parent_id.filter(|_| spans.parent(span).is_none());
-            let all = linked.filter(|(trace, id)| spans.linked(trace, id).is_none());
-            for (trace_id, span_id) in all.chain(parent.map(|id| (span.trace_id, id))) {
-                missing.extend(((missing.len() as u64) < SPANS_MAX).then(|| Caller {
-                    consumer: consumer.map(str::to_owned),
-                    trace_id: trace_id.to_owned(),
-                    span_id: span_id.to_owned(),
-                    called_us: span.start_us,
-                }));
-            }
-        }
+        let mut missing = Vec::new();
+        each_missing(table, |caller, _, _| {
+            missing.extend(((missing.len() as u64) < SPANS_MAX).then_some(caller));
+        });
         missing.sort();
         missing
     }
 
-    /// The last ending of an id in the sample, unless all traces are in it.
-    fn last(self) -> Option<String> {
-        (self.endings < ID_ENDINGS).then(|| format!("{:04x}", self.endings - 1))
+    /// The condition that an id is that of a trace in the sample.
+    fn has(self, id: &'static str) -> Sql {
+        match self.endings {
+            ID_ENDINGS.. => "true".into(),
+            _ => sql!(
+                "right({id}, 4) <= '{last:04x}'",
+                id,
+                last = self.endings - 1
+            ),
+        }
     }
 
-    /// The statement for [`Sample::map`]. It includes the consumers that link to the sample.
+    /// The statement for its spans. It includes the consumers that link to the sample.
     #[must_use]
-    pub fn sql(self, scope: &Scope) -> String {
-        let within = |id: &str| {
-            (self.last()).map_or("true".to_owned(), |last| {
-                format!("right({id}, 4) <= '{last}'")
-            })
-        };
-        // Without the callee's spans, every service would look like an outside host.
-        let has_callees =
-            scope.search.is_empty() && scope.service.is_empty() && scope.namespace.is_empty();
-        format!(
-            "SELECT {}, db_system, sample_weight, {own} AS is_sampled, \
-             CASE WHEN {has_callees} AND db_system IS NULL AND msg_system IS NULL \
-             THEN left(coalesce(nullif(split_part(http_url, '/', 3), ''), http_host), 300) END AS host, \
+    pub fn sql(self, scope: &Scope) -> Sql {
+        sql!(
+            "{all} LIMIT {limit}",
+            all = self.unlimited_sql(scope),
+            limit = 3 * SPANS_MAX
+        )
+    }
+
+    fn unlimited_sql(self, scope: &Scope) -> Sql {
+        sql!(
+            "SELECT {columns}, db_system, sample_weight, is_request, {own} AS is_sampled, {host} AS host, \
              CASE WHEN msg_operation IS NOT NULL THEN json_get(data, 'links') END AS _links \
-             FROM events WHERE {} AND ({own} OR CASE WHEN msg_operation IS NOT NULL THEN {} END) LIMIT {}",
-            Event::COLUMNS,
-            scope.condition(),
-            within("json_get(data, 'links.0.trace_id')"),
-            3 * SPANS_MAX,
-            own = within("trace_id"),
+             FROM events WHERE {condition} AND ({own} OR CASE WHEN msg_operation IS NOT NULL THEN {linked} END)",
+            columns = Event::COLUMNS,
+            host = host_sql(scope),
+            condition = scope.condition(),
+            linked = self.has("json_get(data, 'links.0.trace_id')"),
+            own = self.has("trace_id"),
         )
     }
 
@@ -180,13 +181,17 @@ impl Sample {
         self.seen * self.endings as f64 / ID_ENDINGS as f64
     }
 
-    /// Calls `take` with each call in the result of [`Sample::sql`].
-    pub(crate) fn each_call<'a>(self, table: &'a Table, mut take: impl FnMut(Call<'a, '_>)) {
+    /// Calls `take` with each call in the result of [`Sample::sql`]. Returns the hosts at which a service has answered.
+    pub(crate) fn each_call<'a>(
+        self,
+        table: &'a Table,
+        mut take: impl FnMut(Call<'a, '_>),
+    ) -> BTreeSet<&'a str> {
         let events = Event::all(table);
         let spans = Spans::of(&events);
-        let hosts = outside_hosts(table, &events, &spans);
-        let weights = Vec::from_iter(table.rows().map(|row| row.float("caller_weight")));
-        for ((span, row), host) in events.iter().zip(table.rows()).zip(hosts) {
+        let hosts = Vec::from_iter(table.rows().map(|row| row.text("host")));
+        let (outside, answered) = outside_hosts(&hosts, &events, &spans);
+        for (at, (span, row)) in events.iter().zip(table.rows()).enumerate() {
             let Some(service) = span.service else {
                 continue;
             };
@@ -204,85 +209,90 @@ impl Sample {
                 Via::Request
             };
             let calls = callers.into_iter().filter_map(|at| {
-                let caller = &events[at];
-                let from = caller.service.filter(|from| *from != service)?;
-                Some((caller, from, service, via, weights[at].unwrap_or(1.0)))
+                let from = events[at].service.filter(|from| *from != service)?;
+                Some((at, from, service, via))
             });
-            let database = row.text("db_system").filter(|_| is_sampled);
-            let database = database.map(|system| (span, service, system, Via::Database, 1.0));
-            let host = host.filter(|_| is_sampled);
-            let host = host.map(|host| (span, service, host, Via::Host, 1.0));
-            let weight = row.float("sample_weight").unwrap_or(1.0) / self.share();
-            for (caller, from, to, via, callers) in calls.chain(database).chain(host) {
+            let ends = [
+                (row.text("db_system"), Via::Database),
+                (outside[at], Via::Host),
+            ];
+            let ends = (ends.into_iter().filter(|_| is_sampled))
+                .filter_map(|(to, via)| Some((at, service, to?, via)));
+            for (caller, from, to, via) in calls.chain(ends) {
                 take(Call {
                     from,
                     to,
                     via,
-                    weight: weight * callers,
-                    caller,
+                    weight: weight(row) / self.share(),
+                    host: hosts[caller],
+                    caller: &events[caller],
                     callee: span,
                 });
             }
         }
+        answered
     }
+}
 
-    /// Reads the result of [`Sample::sql`].
-    #[must_use]
-    pub fn map(self, table: &Table) -> Map {
-        let mut counts = BTreeMap::<_, [f64; 2]>::new();
-        self.each_call(table, |call| {
-            let [calls, errors] = counts.entry((call.from, call.to, call.via)).or_default();
-            *calls += call.weight;
-            *errors += if call.callee.is_failed {
-                call.weight
-            } else {
-                0.0
+fn weight(row: Row<'_>) -> f64 {
+    row.float("sample_weight").unwrap_or(1.0)
+}
+
+/// SQL for the host that a span calls. Without the callee's spans, every service would look like an outside host.
+#[must_use]
+pub fn host_sql(scope: &Scope) -> &'static str {
+    match scope.search.is_empty() && scope.service.is_empty() && scope.namespace.is_empty() {
+        true => "called_host",
+        false => "CAST(NULL AS TEXT)",
+    }
+}
+
+/// Calls `take` with each caller that a table lacks, and with the span that it has called and its weight.
+fn each_missing(table: &Table, mut take: impl FnMut(Caller, &Event<'_>, f64)) {
+    let events = Event::all(table);
+    let spans = Spans::of(&events);
+    for (span, row) in events.iter().zip(table.rows()) {
+        let Some(service) = span.service.filter(|_| row.is("is_sampled")) else {
+            continue;
+        };
+        let is_producer = span.kind == Kind::Consumer;
+        let links = Link::all(span.links.filter(|_| is_producer));
+        let linked = links.iter().map(|link| (&*link.trace_id, &*link.span_id));
+        let parent = span.parent_id.filter(|_| spans.parent(span).is_none());
+        let all = linked.filter(|(trace, id)| spans.linked(trace, id).is_none());
+        for (trace_id, span_id) in
+            BTreeSet::from_iter(all.chain(parent.map(|id| (span.trace_id, id))))
+        {
+            let caller = Caller {
+                called: service.to_owned(),
+                trace_id: trace_id.to_owned(),
+                span_id: span_id.to_owned(),
+                is_producer,
+                called_us: span.start_us,
             };
-        });
-        let edges = counts
-            .into_iter()
-            .map(|((from, to, via), [calls, errors])| Calls {
-                from: from.to_owned(),
-                to: to.to_owned(),
-                via,
-                calls,
-                errors,
-            });
-        let mut edges: Vec<_> = edges.collect();
-        edges.sort_by(|a, b| b.calls.total_cmp(&a.calls));
-        let edges_omitted = edges.len().saturating_sub(CALLS_MAX);
-        edges.truncate(CALLS_MAX);
-        Map {
-            edges,
-            edges_omitted,
-            share: self.share(),
+            take(caller, span, weight(row));
         }
     }
 }
 
 /// For each span, the host that it calls, if it is the innermost client span and no service answers there.
+/// Also the hosts at which one does.
 fn outside_hosts<'a, 'e>(
-    table: &'a Table,
+    all: &[Option<&'a str>],
     events: &[Event<'e>],
     spans: &Spans<'e>,
-) -> Vec<Option<&'a str>> {
-    let hosts = events.iter().zip(table.rows()).map(|(span, row)| {
-        let authority = row.text("host").filter(|_| span.kind == Kind::Client)?;
-        authority.split(['?', '#']).next()?.rsplit('@').next()
-    });
-    let (all, mut of_services) = (Vec::from_iter(hosts), BTreeSet::new());
-    let mut outside = all.clone();
+) -> (Vec<Option<&'a str>>, BTreeSet<&'a str>) {
+    let (mut outside, mut answered) = (all.to_vec(), BTreeSet::new());
     for span in events {
         let Some(parent) = spans.parent(span) else {
             continue;
         };
         let is_answer = span.kind == Kind::Server || span.service != events[parent].service;
-        of_services.extend(all[parent].filter(|_| is_answer));
+        answered.extend(all[parent].filter(|_| is_answer));
         outside[parent].take_if(|_| span.kind == Kind::Client);
     }
-    let is_outside = |host: &&str| !of_services.contains(host);
-    outside
-        .into_iter()
-        .map(|host| host.filter(is_outside))
-        .collect()
+    for host in &mut outside {
+        host.take_if(|host| answered.contains(*host));
+    }
+    (outside, answered)
 }

@@ -3,8 +3,8 @@
 use chrono::{DateTime, SecondsFormat};
 use serde::Deserialize;
 use serde_json::Value;
-use watershed_schema::TraceState;
-use watershed_schema::sql::literal;
+use watershed_schema::sql::Sql;
+use watershed_schema::{TraceState, sql};
 
 use crate::Error;
 
@@ -19,7 +19,7 @@ pub struct Scope {
     pub namespace: String,
     pub environment: String,
     /// Further conditions, in SQL.
-    pub conditions: Vec<String>,
+    pub conditions: Vec<Sql>,
     /// Inclusive, as is the end.
     pub from_us: i64,
     pub to_us: i64,
@@ -59,30 +59,50 @@ impl Scope {
 
     /// The SQL condition for its spans.
     #[must_use]
-    pub fn condition(&self) -> String {
+    pub fn condition(&self) -> Sql {
         let mut conditions = vec![spans_between(self.from_us, self.to_us)];
-        for (column, value) in [
-            ("service_name", &self.service),
-            ("service_namespace", &self.namespace),
-            ("resource_ns", &self.environment),
-        ] {
-            if !value.is_empty() {
-                conditions.push(format!("{column} = {}", literal(value)));
-            }
+        for (column, value) in self.places() {
+            conditions.push(sql!("{column} = {value}", column, value = Sql::text(value)));
         }
         if !self.search.is_empty() {
-            conditions.push(format!("search({})", literal(&self.search)));
+            conditions.push(sql!("search({text})", text = Sql::text(&self.search)));
         }
         conditions.extend(self.conditions.iter().cloned());
-        conditions.join(" AND ")
+        Sql::join(conditions, " AND ")
+    }
+
+    /// The columns that it names, with their values.
+    pub fn places(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let all = [
+            ("service_name", &*self.service),
+            ("service_namespace", &self.namespace),
+            ("resource_ns", &self.environment),
+        ];
+        all.into_iter().filter(|(_, value)| !value.is_empty())
+    }
+
+    /// The condition for all events of its range.
+    #[must_use]
+    pub fn times(&self) -> Sql {
+        between(self.from_us, self.to_us)
     }
 }
 
-pub(crate) fn spans_between(from_us: i64, to_us: i64) -> String {
+pub(crate) fn spans_between(from_us: i64, to_us: i64) -> Sql {
+    sql!(
+        "event_type = 'trace' AND {times}",
+        times = between(from_us, to_us)
+    )
+}
+
+fn between(from_us: i64, to_us: i64) -> Sql {
     // RFC 3339 has the years 0 to 9999.
-    let [from, to] =
-        [from_us, to_us].map(|at| time(at.clamp(-62_167_219_200_000_000, 253_402_300_799_999_999)));
-    format!("event_type = 'trace' AND timestamp >= '{from}' AND timestamp <= '{to}'")
+    let [from, to] = [from_us, to_us].map(|at| {
+        Sql::text(&time(
+            at.clamp(-62_167_219_200_000_000, 253_402_300_799_999_999),
+        ))
+    });
+    sql!("timestamp >= {from} AND timestamp <= {to}", from, to)
 }
 
 /// RFC 3339 in UTC.

@@ -105,7 +105,7 @@ impl Family {
         kinds: [bool; KINDS.len()],
         step_us: i64,
     ) -> String {
-        let mut conditions = vec![scope.condition()];
+        let mut conditions = vec![String::from(scope.condition())];
         if self.subject == Subject::Requests {
             conditions.push("is_request AND service_name IS NOT NULL".to_owned());
         }

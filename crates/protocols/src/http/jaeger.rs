@@ -141,7 +141,9 @@ async fn dependencies(context: State<Context>, uri: Uri, caller: Authenticated) 
     let parameters = Parameters::of(&uri);
     let (scope, service) = (parameters.lookback()?, parameters.text("service"));
     let encode = move |map| classic::dependencies(&map, &service);
-    let json = context.service.service_map_as(&caller, scope, encode);
+    let json = context
+        .service
+        .service_map_as(&caller, scope, false, encode);
     Ok(Classic(json.await?))
 }
 

@@ -4,7 +4,8 @@ use chrono::{DateTime, NaiveDate, SecondsFormat};
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Expr;
 use datafusion::prelude::col;
-use watershed_schema::Column;
+use watershed_schema::sql::Sql;
+use watershed_schema::{Column, sql};
 
 use crate::QueryError;
 use crate::functions::calendar::{Calendar, Grain};
@@ -149,10 +150,11 @@ pub fn time_bounds(
 }
 
 /// The range as a SQL condition.
-pub fn sql(range: Range) -> String {
-    let mut conditions = vec!["true".to_owned()];
+pub fn sql(range: Range) -> Sql {
+    let mut conditions = vec![Sql::from("true")];
     for (operator, bound) in [(">=", range.from_us), ("<=", range.to_us)] {
-        conditions.extend(bound.map(|at| format!("timestamp {operator} '{}'", text(at))));
+        let at = bound.map(|at| Sql::text(&text(at)));
+        conditions.extend(at.map(|at| sql!("timestamp {operator} {at}", operator, at)));
     }
-    conditions.join(" AND ")
+    Sql::join(conditions, " AND ")
 }

@@ -12,7 +12,8 @@ use watershed_query::analysis::range::{self, Range};
 use watershed_query::analysis::{BUCKET_VALUES_MAX, ValueCounts, filter};
 use watershed_query::{QueryError, search_field};
 use watershed_schema::Kind;
-use watershed_schema::sql::literal;
+use watershed_schema::sql;
+use watershed_schema::sql::Sql;
 use watershed_supervision::boxed;
 
 use crate::Reader;
@@ -105,7 +106,7 @@ impl Reader {
             .engine
             .run_query(|_| async move { statements(&owned, range, histogram) })
             .await?;
-        let read = |sql: String| async move { self.batches(&sql).await?.try_collect().await };
+        let read = |sql: Sql| async move { self.batches(&sql).await?.try_collect().await };
         let batches: Vec<RecordBatch> = match summarised {
             Some(sql) => or_if_too_large(read(sql), read(general)).await?,
             None => read(general).await?,
@@ -141,7 +142,7 @@ fn statements(
     request: &FacetsRequest,
     range: Range,
     histogram: Option<Histogram>,
-) -> Result<(Option<String>, String), QueryError> {
+) -> Result<(Option<Sql>, Sql), QueryError> {
     if request.fields.len() > FIELDS_MAX {
         let message = format!("{} fields, limit {FIELDS_MAX}", request.fields.len());
         return Err(QueryError::invalid("fields", message));
@@ -152,30 +153,41 @@ fn statements(
         let is_text = matches!(field, Ok(Field::Column(column)) if column.kind() == Kind::Text);
         let value = match field {
             Err(unknown) => search_field(name).or(Err(unknown))?,
-            Ok(Field::Column(column)) => format!("\"{}\"", column.name()),
-            Ok(Field::Computed(name)) => format!("\"{name}\""),
+            Ok(Field::Column(column)) => Sql::name(column.name()),
+            Ok(Field::Computed(name)) => Sql::name(name),
             Ok(Field::Path(column, path)) => {
-                format!("json_get(\"{column}\", {})", literal(&path))
+                sql!(
+                    "json_get({column}, {path})",
+                    column = Sql::name(column),
+                    path = Sql::text(&path)
+                )
             }
         };
         // Most files store texts as dictionaries, whose keys are cheaper to count.
         dictionaries.push(match is_text {
-            true => format!("arrow_cast({value}, 'Dictionary(Int32, Utf8)')"),
+            true => sql!("arrow_cast({value}, 'Dictionary(Int32, Utf8)')", value),
             false => value.clone(),
         });
         values.push(value);
     }
     let length = range.from_us.filter(|from| *from >= 0).zip(range.to_us);
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "each was parsed as one condition"
+    )]
+    let filters = filter::check("filters", &request.filters)?
+        .into_iter()
+        .map(Sql::checked);
     let wanted = Wanted {
         times: &range::sql(range),
         length_us: length.map_or(i64::MAX, |(from, to)| to.saturating_sub(from)),
-        conditions: &filter::check("filters", &request.filters)?,
+        conditions: &Vec::from_iter(filters),
         values: &values,
         bucket_us: None,
     };
-    let counted = |rows: &Rows, values: &[String], histogram: Option<Histogram>| {
+    let counted = |rows: &Rows, values: &[Sql], histogram: Option<Histogram>| {
         let weight = if rows.is_summary { ", n" } else { "" };
-        let (mut counts, mut columns) = (Vec::new(), vec![format!("1{weight}")]);
+        let (mut counts, mut columns) = (Vec::new(), vec![sql!("1{weight}", weight)]);
         let key = histogram.map(|histogram| histogram.key(&rows.micros));
         for (index, value) in values.iter().chain(&key).enumerate() {
             let function = if index < values.len() {
@@ -183,17 +195,31 @@ fn statements(
             } else {
                 "_bucket_counts"
             };
-            counts.push(format!("{function}(facet_{index}{weight})"));
-            columns.push(format!("{value} AS facet_{index}"));
+            counts.push(sql!(
+                "{function}(facet_{index}{weight})",
+                function,
+                index,
+                weight
+            ));
+            columns.push(sql!("{value} AS facet_{index}", value, index));
         }
         (
             counts,
-            format!("(SELECT {} FROM {})", columns.join(", "), rows.from),
+            sql!(
+                "(SELECT {columns} FROM {from})",
+                columns = Sql::join(columns, ", "),
+                from = rows.from
+            ),
         )
     };
-    let with_total = |rows: &Rows, (counts, from): (Vec<String>, String)| {
-        let counts = String::from_iter(counts.iter().map(|one| format!(", {one}")));
-        format!("SELECT {}{counts} FROM {from}", rows.count())
+    let with_total = |rows: &Rows, (counts, from): (Vec<Sql>, Sql)| {
+        let counts = Sql::join(counts.iter().map(|one| sql!(", {one}", one)), "");
+        sql!(
+            "SELECT {total}{counts} FROM {from}",
+            counts,
+            from,
+            total = rows.count()
+        )
     };
     let events = wanted.events();
     let general = with_total(&events, counted(&events, &dictionaries, histogram));
@@ -210,9 +236,11 @@ fn statements(
             ..wanted
         })?;
         let (counts, from) = counted(&rows, &[], Some(histogram));
-        Some(format!(
-            "SELECT * FROM ({facets}), (SELECT {} FROM {from})",
-            counts.concat()
+        Some(sql!(
+            "SELECT * FROM ({facets}), (SELECT {counts} FROM {from})",
+            facets,
+            from,
+            counts = Sql::join(counts, "")
         ))
     };
     Ok((summarised(), general))
@@ -245,11 +273,17 @@ impl Histogram {
         Ok(Self { start_us, width_us })
     }
 
-    fn key(self, micros: &str) -> String {
+    fn key(self, micros: &Sql) -> Sql {
         let Self { start_us, width_us } = self;
-        format!(
+        sql!(
             "((({micros} - ({start_us})) / {width_us}) << {FLAG_BITS}) \
-             | ({ERROR} * CAST(is_error AS BIGINT) + {SUCCESS} * CAST((outcome = 'success') IS TRUE AS BIGINT))"
+             | ({ERROR} * CAST(is_error AS BIGINT) + {SUCCESS} * CAST((outcome = 'success') IS TRUE AS BIGINT))",
+            micros,
+            start_us,
+            width_us,
+            FLAG_BITS,
+            ERROR,
+            SUCCESS
         )
     }
 

@@ -7,12 +7,11 @@ use watershed_query::{QueryError, closest};
 use watershed_schema::proto::analytics_request::Question;
 use watershed_schema::proto::analytics_response::Said as Reply;
 use watershed_schema::proto::{Coverage, EventStep, MissingEvent};
-use watershed_schema::sql::literal;
+use watershed_schema::sql::{Sql, literal};
 use watershed_supervision::boxed;
 
 use super::step::ANY;
 use crate::Reader;
-use crate::selection::list;
 
 /// The most frequent names, among which the nearest is sought.
 const NAMES_MAX: usize = 10_000;
@@ -51,7 +50,7 @@ impl Reader {
                  GROUP BY 1 ORDER BY count(*) DESC, 1 LIMIT {NAMES_MAX}"
             ))
         };
-        let is_named = format!("event_name IN ({})", list(names.iter().copied()));
+        let is_named = format!("event_name IN ({})", Sql::list(names.iter().copied()));
         for found in select(is_named).await? {
             names.remove(found.event_name.as_str());
         }

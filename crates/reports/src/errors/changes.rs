@@ -6,6 +6,8 @@ use parking_lot::Mutex;
 use watershed_alerts::{ErrorChange, Sample};
 use watershed_panels::Labels;
 use watershed_query::{Frame, QueryError};
+use watershed_schema::sql;
+use watershed_schema::sql::Sql;
 use watershed_supervision::boxed;
 
 use super::{ErrorStatus, GROUPS_MAX, LOOKBACK_US, Marks, Row, Statements};
@@ -95,16 +97,16 @@ impl Reader {
         groups: &[&str],
         frame: &Frame,
     ) -> Result<BTreeSet<String>, QueryError> {
-        let firsts = async |groups: &[&str], range: String| {
+        let firsts = async |groups: &[&str], range: Sql| {
             let statement = (!groups.is_empty()).then(|| sql.extreme_within("min", groups, &range));
             self.figures(statement).await
         };
         let (from_us, to_us) = (frame.from_us - LOOKBACK_US, frame.from_us);
         let mut older = firsts(groups, between(from_us, to_us)).await?;
-        let since = format!(
-            "{} AND {}",
-            frame.seen_sql(to_us + 1, i64::MAX),
-            between(from_us, to_us)
+        let since = sql!(
+            "{late} AND {times}",
+            late = frame.seen_sql(to_us + 1, i64::MAX),
+            times = between(from_us, to_us)
         );
         let late = firsts(&Vec::from_iter(older.keys().map(String::as_str)), since).await?;
         let doubtful = older.extract_if(.., |name, first_us| late.get(name) == Some(first_us));

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use watershed_query::QueryError;
+use watershed_schema::sql;
+use watershed_schema::sql::Sql;
 
 use super::{ErrorStatus, LOOKBACK_US, Marks, Statements};
 use crate::Reader;
-use crate::selection::list;
 
 impl Marks {
     /// Takes the result of [`Reader::regressed`].
@@ -46,7 +47,7 @@ impl Reader {
         &self,
         sql: &Statements<'_>,
         wanted: ErrorStatus,
-    ) -> Result<String, QueryError> {
+    ) -> Result<Sql, QueryError> {
         let mut marked = Vec::from_iter(sql.marks.marked());
         let regressed = match wanted {
             ErrorStatus::Resolved | ErrorStatus::Regressed => self.regressed(sql, &marked).await?,
@@ -55,7 +56,11 @@ impl Reader {
         // A group without a mark is open, so the others are listed then.
         let is_open = wanted == ErrorStatus::Open;
         marked.retain(|name| (sql.marks.status(name, &regressed) == wanted) != is_open);
-        let names = list(marked.into_iter().chain([""]));
-        Ok(format!("(fingerprint IN ({names})) = {}", !is_open))
+        let names = Sql::list(marked.into_iter().chain([""]));
+        Ok(sql!(
+            "(fingerprint IN ({names})) <> {is_open}",
+            names,
+            is_open
+        ))
     }
 }

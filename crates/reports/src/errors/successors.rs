@@ -8,12 +8,13 @@ use std::time::Duration;
 use serde::Deserialize;
 use watershed_query::fingerprint::earlier_values_sql;
 use watershed_query::{ErrorKind, Frame, QueryError};
+use watershed_schema::sql::Sql;
 use watershed_supervision::boxed;
 
 use super::marks::Mark;
-use super::sql::MAY_BE_EXCEPTION;
 use super::{ErrorStatus, LOOKBACK_US, Marks, Statements, is_earlier};
-use crate::selection::{between, list};
+use crate::exceptions::MAY_BE_EXCEPTION;
+use crate::selection::between;
 use crate::{Reader, Selection};
 
 /// The most frequent groups that a mark passes on to. The others are open.
@@ -48,7 +49,7 @@ fn histories_sql(names: &BTreeSet<String>, range: &str) -> String {
            FROM (SELECT coalesce(error_fingerprint, '') AS fingerprint, coalesce({}, '') AS earlier, count(*) AS n,
                CAST(max(timestamp) AS BIGINT) AS last_us FROM events WHERE {range} AND {MAY_BE_EXCEPTION} GROUP BY 1, 2))
          WHERE is_named ORDER BY n DESC, 1, 2 LIMIT 50000",
-        list(names.iter().map(String::as_str)),
+        Sql::list(names.iter().map(String::as_str)),
         earlier_values_sql(names),
     )
 }

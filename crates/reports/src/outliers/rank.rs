@@ -18,6 +18,8 @@ const EDGES_PERCENT: [usize; 5] = [0, 25, 50, 75, 95];
 const VALUES_MAX: usize = 5;
 /// Fields that fewer events of both samples have are left out.
 const PRESENCE_MIN: f64 = 0.02;
+/// The start of Linux's ephemeral ports. Other systems start higher.
+const RANDOM_PORT_MIN: u16 = 32_768;
 
 /// A field, and its values in both samples.
 #[derive(Debug, Serialize, JsonSchema)]
@@ -84,7 +86,8 @@ pub(super) fn all(
             selected: counts[0] as f64 / events[0],
             others: counts[1] as f64 / events[1],
         };
-        if (0..2).all(|side| (having[side] as f64) < PRESENCE_MIN * events[side]) {
+        let is_rare = (0..2).all(|side| (having[side] as f64) < PRESENCE_MIN * events[side]);
+        if is_rare || is_random_port(field, counts) {
             return None;
         }
         let absent = [0, 1].map(|side| samples[side].events.saturating_sub(having[side]));
@@ -131,6 +134,14 @@ pub(super) fn all(
     };
     let fields = fields.into_iter().filter(|field| is_compared(field));
     watershed_memory::request::compute(|| fields.filter_map(difference).collect())
+}
+
+/// The system hands out such ports in turn, so they set apart any events that are close in time.
+fn is_random_port(field: &str, counts: [&Counts; 2]) -> bool {
+    let mut values = counts.into_iter().flat_map(Counts::keys);
+    let is_random = |port: &String| port.parse().is_ok_and(|port: u16| port >= RANDOM_PORT_MIN);
+    let is_port = field.to_lowercase().ends_with("port");
+    is_port && !field.ends_with("server.port") && values.any(is_random)
 }
 
 /// A value, its search, and its events on each side.

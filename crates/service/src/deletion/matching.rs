@@ -9,8 +9,8 @@ use watershed_actors::now_us;
 use watershed_query::search_purpose;
 use watershed_reports::time;
 use watershed_schema::proto::{DeleteMatchingRequest, DeleteTextRequest, PeerDeleteFilter};
-use watershed_schema::sql::{DESTRUCTIVE_SEARCH, literal};
-use watershed_schema::{Column, DeletedRows, Row, TenantId, Value};
+use watershed_schema::sql::{DESTRUCTIVE_SEARCH, Sql};
+use watershed_schema::{Column, DeletedRows, Row, TenantId, Value, sql};
 
 use super::text::Text;
 use crate::Service;
@@ -24,7 +24,7 @@ const NOWHERE: u64 = 0;
 
 /// A selection, and how far its rows have been read.
 pub(super) struct Matching {
-    pub(super) condition: String,
+    pub(super) condition: Sql,
     /// Of `timestamp`, inclusive.
     pub(super) range: [Option<i64>; 2],
     pub(super) text: Option<Text>,
@@ -61,7 +61,11 @@ impl Matching {
         } else {
             None
         };
-        let condition = format!("{DESTRUCTIVE_SEARCH}({})", literal(&request.search));
+        let condition = sql!(
+            "{DESTRUCTIVE_SEARCH}({text})",
+            DESTRUCTIVE_SEARCH,
+            text = Sql::text(&request.search)
+        );
         Ok(Self {
             text: Text::searched(&purpose.texts),
             doubt,
@@ -79,7 +83,7 @@ impl Matching {
         })
     }
 
-    fn within(range: [Option<i64>; 2], mut condition: String) -> Result<Self, Refusal> {
+    fn within(range: [Option<i64>; 2], mut condition: Sql) -> Result<Self, Refusal> {
         if let [Some(from), Some(to)] = range
             && from >= to
         {
@@ -91,7 +95,12 @@ impl Matching {
         }
         for (comparison, at_us) in [">=", "<="].into_iter().zip(range) {
             if let Some(at) = at_us.map(time) {
-                condition = format!("timestamp {comparison} '{at}' AND {condition}");
+                condition = sql!(
+                    "timestamp {comparison} {at} AND {condition}",
+                    comparison,
+                    condition,
+                    at = Sql::text(&at)
+                );
             }
         }
         Ok(Self {
@@ -150,12 +159,13 @@ impl Service {
         caller: &Caller,
         matching: &mut Matching,
     ) -> Result<Vec<u64>, Refusal> {
-        let sql = format!(
-            "SELECT place FROM (SELECT CAST(_shard AS BIGINT) * {} + _seq AS place FROM events WHERE {}) \
-             WHERE place > {} ORDER BY place LIMIT {JOB_ROWS_MAX}",
-            DeletedRows::SHARD_POSITIONS,
-            matching.condition,
-            matching.after,
+        let sql = sql!(
+            "SELECT place FROM (SELECT CAST(_shard AS BIGINT) * {positions} + _seq AS place FROM events WHERE {condition}) \
+             WHERE place > {after} ORDER BY place LIMIT {JOB_ROWS_MAX}",
+            JOB_ROWS_MAX,
+            positions = DeletedRows::SHARD_POSITIONS,
+            condition = matching.condition,
+            after = matching.after,
         );
         let mut positions = Vec::new();
         self.each_batch(caller, sql, Vec::new(), |batch| {
@@ -166,8 +176,12 @@ impl Service {
         match (positions.get(JOB_ROWS_MAX - 1), matching.pass) {
             (Some(last), _) => matching.after = *last,
             (None, Pass::First(began_us)) if matching.is_literal => {
-                let since = time(began_us - SKEW_US);
-                matching.condition += &format!(" AND ingested_at >= '{since}'");
+                let since = Sql::text(&time(began_us - SKEW_US));
+                matching.condition = sql!(
+                    "{own} AND ingested_at >= {since}",
+                    since,
+                    own = matching.condition
+                );
                 (matching.after, matching.pass) = (0, Pass::Second);
             }
             (None, _) => matching.pass = Pass::Done,

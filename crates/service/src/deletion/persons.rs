@@ -10,7 +10,8 @@ use arrow::datatypes::Int64Type;
 use watershed_access::{Caller, Refusal};
 use watershed_schema::Column;
 use watershed_schema::proto::{PeerPerson, SharedRows};
-use watershed_schema::sql::literal;
+use watershed_schema::sql;
+use watershed_schema::sql::Sql;
 
 use crate::Service;
 use crate::loss::text_at;
@@ -162,10 +163,10 @@ impl Service {
         let sql = match column {
             Column::TraceId => self.trace_holders(&list),
             Column::SessionId => self.session_holders(&list),
-            _ => device_holders(&format!(
-                "{} UNION ALL {}",
-                self.of_persons("anonymous_id", &list),
-                previous_ids_of(&list)
+            _ => device_holders(&sql!(
+                "{own} UNION ALL {previous}",
+                own = self.of_persons("anonymous_id", &list),
+                previous = previous_ids_of(&list)
             )),
         };
         let after = persons.after.get(&column).cloned().unwrap_or_default();
@@ -190,7 +191,7 @@ impl Service {
     async fn each_id(
         &self,
         caller: &Caller,
-        sql: String,
+        sql: Sql,
         listed: &[String],
         after: &str,
         take: &mut (dyn FnMut(Holders) + Send),
@@ -224,11 +225,11 @@ impl Service {
     }
 
     /// The persons of each session of these, and its rows without a person.
-    fn session_holders(&self, list: &str) -> String {
-        format!(
+    fn session_holders(&self, list: &Sql) -> Sql {
+        sql!(
             "SELECT session_id, person_id, count(CASE WHEN person_id IS NULL THEN 1 END) FROM events \
-             WHERE session_id > $1 AND session_id IN ({}) GROUP BY 1, 2 ORDER BY 1, 2",
-            self.of_persons("session_id", list)
+             WHERE session_id > $1 AND session_id IN ({sessions}) GROUP BY 1, 2 ORDER BY 1, 2",
+            sessions = self.of_persons("session_id", list)
         )
     }
 
@@ -236,10 +237,10 @@ impl Service {
     /// without a person counts for those of its session, and is left to that if it is one of theirs.
     ///
     /// The list is only in filters: in a column, each use would count towards the limit of terms.
-    fn trace_holders(&self, list: &str) -> String {
+    fn trace_holders(&self, list: &Sql) -> Sql {
         let [trace, session] = ["trace_id", "session_id"].map(|column| self.is_real(column));
         let [traces, sessions] = ["trace_id", "session_id"].map(|id| self.of_persons(id, list));
-        format!(
+        sql!(
             "SELECT trace_id, coalesce(person_id, stranger), \
                CAST(sum(CASE WHEN person_id IS NULL AND own IS NULL THEN total ELSE 0 END) AS BIGINT) \
              FROM (SELECT trace_id, session_id, person_id, count(*) AS total FROM events \
@@ -248,49 +249,72 @@ impl Service {
              LEFT JOIN (SELECT DISTINCT id AS own FROM ({sessions})) AS theirs ON own = session_id \
              LEFT JOIN (SELECT session_id AS visit, min(person_id) AS stranger FROM events \
                WHERE {session} AND person_id NOT IN ({list}) GROUP BY 1) AS visits ON visit = session_id \
-             GROUP BY 1, 2 ORDER BY 1, 2"
+             GROUP BY 1, 2 ORDER BY 1, 2",
+            traces,
+            trace,
+            sessions,
+            session,
+            list
         )
     }
 
     /// The values of a column in the rows of persons. Files without the column are not read.
-    fn of_persons(&self, column: &str, list: &str) -> String {
+    fn of_persons(&self, column: &'static str, list: &Sql) -> Sql {
         let is_real = self.is_real(column);
-        format!("SELECT {column} AS id FROM events WHERE {is_real} AND person_id IN ({list})")
+        sql!(
+            "SELECT {column} AS id FROM events WHERE {is_real} AND person_id IN ({list})",
+            column,
+            is_real,
+            list
+        )
     }
 
     /// The condition that a column has an id that is no placeholder.
-    fn is_real(&self, column: &str) -> String {
+    fn is_real(&self, column: &'static str) -> Sql {
         let ids = self.engine.placeholders().ids().iter();
-        let ids = String::from_iter(ids.map(|id| format!(", {}", literal(&id.to_lowercase()))));
-        let bare = format!("btrim({column}, '\"'' ')");
-        format!(
-            "{column} IS NOT NULL AND btrim({bare}, '0-') <> '' AND lower({bare}) NOT IN (''{ids})"
+        let ids = Sql::join(
+            ids.map(|id| sql!(", {id}", id = Sql::text(&id.to_lowercase()))),
+            "",
+        );
+        let bare = sql!("btrim({column}, '\"'' ')", column);
+        sql!(
+            "{column} IS NOT NULL AND btrim({bare}, '0-') <> '' AND lower({bare}) NOT IN (''{ids})",
+            column,
+            bare,
+            ids
         )
     }
 }
 
 /// The persons of these anonymous ids, and their rows without a user. The first is the owner: the
 /// `person_id` of these rows, or without any the user of the earliest link.
-fn device_holders(ids: &str) -> String {
-    format!(
+fn device_holders(ids: &Sql) -> Sql {
+    sql!(
         "SELECT id, person_id, count(CASE WHEN NOT is_link THEN 1 END), is_link, min(timestamp) \
          FROM (SELECT anonymous_id AS id, person_id, (person_id = actor_id) IS TRUE AS is_link, timestamp \
              FROM events WHERE anonymous_id IS NOT NULL \
            UNION ALL SELECT json_get(data, 'previousId'), person_id, true, timestamp \
              FROM events WHERE {IS_ALIAS} AND person_id = actor_id) AS uses \
-         WHERE id > $1 AND id IN ({ids}) GROUP BY 1, 2, 4 ORDER BY 1, 4, 5, 2"
+         WHERE id > $1 AND id IN ({ids}) GROUP BY 1, 2, 4 ORDER BY 1, 4, 5, 2",
+        IS_ALIAS,
+        ids
     )
 }
 
-pub(super) fn previous_ids_of(users: &str) -> String {
-    format!(
-        "SELECT json_get(data, 'previousId') FROM events WHERE {IS_ALIAS} AND actor_id IN ({users})"
+pub(super) fn previous_ids_of(users: &Sql) -> Sql {
+    sql!(
+        "SELECT json_get(data, 'previousId') FROM events WHERE {IS_ALIAS} AND actor_id IN ({users})",
+        IS_ALIAS,
+        users
     )
 }
 
 /// `$3, $4` for two parameters after two others.
-pub(super) fn parameters(before: usize, count: usize) -> String {
-    Vec::from_iter((before + 1..=before + count).map(|at| format!("${at}"))).join(", ")
+pub(super) fn parameters(before: usize, count: usize) -> Sql {
+    Sql::join(
+        (before + 1..=before + count).map(|at| sql!("${at}", at)),
+        ", ",
+    )
 }
 
 fn is_among(sorted: &[String], id: &str) -> bool {

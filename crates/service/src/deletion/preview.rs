@@ -7,7 +7,8 @@ use arrow::array::AsArray as _;
 use watershed_access::{Caller, Refusal};
 use watershed_reports::time;
 use watershed_schema::proto::{self, DeletionPreview, Loss, PeerDeleteFilter, PersonRows};
-use watershed_schema::{Column, DeletedRows, Row, TenantId, Value};
+use watershed_schema::sql::Sql;
+use watershed_schema::{Column, DeletedRows, Row, TenantId, Value, sql};
 use watershed_supervision::boxed;
 
 use super::RowsToDelete;
@@ -117,10 +118,11 @@ impl Service {
         }
         let list = parameters(0, persons.ids.len());
         let params = persons.ids.iter().map(String::as_str).collect();
-        let sql = format!(
+        let sql = sql!(
             "SELECT DISTINCT actor_id FROM events WHERE actor_id IS NOT NULL AND actor_id NOT IN ({list}) \
-             AND person_id = actor_id AND actor_id IN ({}) ORDER BY 1 LIMIT 20",
-            previous_ids_of(&list)
+             AND person_id = actor_id AND actor_id IN ({previous}) ORDER BY 1 LIMIT 20",
+            list,
+            previous = previous_ids_of(&list)
         );
         self.each_batch(caller, sql, params, |batch| {
             let users = batch.column(0).as_string::<i32>().iter().flatten();
@@ -144,7 +146,7 @@ impl Service {
         matching: &Matching,
     ) -> Result<Found, Refusal> {
         let candidates = Candidates {
-            condition: &matching.condition,
+            condition: matching.condition.clone(),
             columns: &[TIER],
             secret: matching.secret().map(Text::pattern),
             ..Candidates::default()
@@ -178,17 +180,22 @@ impl Service {
             // A scan ends at its limit, so that is no more than the rows that it can find.
             _ if matching.is_literal => (&mut preview.text_found, selected.clone(), rows),
             Some(from_us) => {
-                let (from, has_text) = (time(from_us), text.condition());
-                let stays =
-                    format!("timestamp >= '{from}' AND {has_text} AND ({selected}) IS NOT TRUE");
+                let (from, has_text) = (Sql::text(&time(from_us)), text.condition());
+                let stays = sql!(
+                    "timestamp >= {from} AND {has_text} AND ({selected}) IS NOT TRUE",
+                    from,
+                    has_text,
+                    selected
+                );
                 (&mut preview.text_left, stays, TEXT_ROWS_MAX)
             }
             None => return Ok(()),
         };
-        let sql = format!(
-            "SELECT {} FROM events WHERE {condition} LIMIT {}",
-            Vec::from_iter(text::columns().map(text::as_text)).join(", "),
-            limit.min(TEXT_ROWS_MAX),
+        let sql = sql!(
+            "SELECT {texts} FROM events WHERE {condition} LIMIT {limit}",
+            condition,
+            texts = Sql::join(text::columns().map(text::as_text), ", "),
+            limit = limit.min(TEXT_ROWS_MAX),
         );
         self.each_batch(caller, sql, Vec::new(), |batch| {
             for (column, values) in text::columns().zip(batch.columns()) {
@@ -284,23 +291,23 @@ impl Service {
             if values.len() > IDS_MAX
                 || values.iter().map(String::len).sum::<usize>() > ID_BYTES_MAX
             {
-                any.push(format!("{} IS NOT NULL", key.name()));
+                any.push(sql!("{key} IS NOT NULL", key = key.name()));
             } else {
                 let list = parameters(params.len(), values.len());
-                any.push(format!("{} IN ({list})", key.name()));
+                any.push(sql!("{key} IN ({list})", list, key = key.name()));
                 params.extend(values.iter().map(String::as_str));
             }
         }
         let condition = if any.is_empty() {
-            "true".to_owned()
+            "true".into()
         } else {
-            any.join(" OR ")
+            Sql::join(any, " OR ")
         };
         let names = rows.columns().iter().copied().map(Column::name);
         let person = rows.columns().contains(&Column::ActorId).then_some(PERSON);
         let columns = Vec::from_iter(names.chain([TIER]).chain(person));
         let candidates = Candidates {
-            condition: &condition,
+            condition,
             params: &params,
             columns: &columns,
             secret: None,

@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use regex::bytes::Regex;
 use watershed_access::Refusal;
-use watershed_schema::sql::literal;
-use watershed_schema::{Column, Kind, Row, Value};
+use watershed_schema::sql::Sql;
+use watershed_schema::{Column, Kind, Row, Value, sql};
 
 const BYTES_MAX: usize = 4_096;
 /// Of the texts of a search.
@@ -49,12 +49,13 @@ impl Text {
     }
 
     /// SQL for the rows that have it.
-    pub(super) fn condition(&self) -> String {
-        let texts = Vec::from_iter(columns().map(as_text)).join(", ");
+    pub(super) fn condition(&self) -> Sql {
+        let texts = Sql::join(columns().map(as_text), ", ");
         // One call, because each compiles the pattern for every batch.
-        format!(
-            "regexp_like(concat_ws(chr(1), {texts}), {})",
-            literal(self.pattern())
+        sql!(
+            "regexp_like(concat_ws(chr(1), {texts}), {pattern})",
+            texts,
+            pattern = Sql::text(self.pattern())
         )
     }
 
@@ -77,10 +78,11 @@ pub(super) fn columns() -> impl Iterator<Item = Column> {
 }
 
 /// SQL for a column as text. Bytes that are not UTF-8 have none.
-pub(super) fn as_text(column: Column) -> String {
+pub(super) fn as_text(column: Column) -> Sql {
+    let name = Sql::name(column.name());
     match column.kind() {
-        Kind::Bytes => format!("TRY_CAST(\"{}\" AS TEXT)", column.name()),
-        _ => format!("\"{}\"", column.name()),
+        Kind::Bytes => sql!("TRY_CAST({name} AS TEXT)", name),
+        _ => name,
     }
 }
 

@@ -10,6 +10,8 @@ use watershed_query::{Frame, PromQuery, QueryError, search_condition, search_fie
 use watershed_reports::measures::{self, Times, grouping};
 use watershed_reports::{summaries, time};
 use watershed_schema::proto::{Coverage, MissingEvent};
+use watershed_schema::sql;
+use watershed_schema::sql::Sql;
 
 use super::analytics::{of_cohorts, of_count, of_funnel};
 use super::table::{Bounds, Layout, Points, Table};
@@ -116,7 +118,7 @@ pub(crate) fn condition(
 }
 
 /// SQL for the fields of a split, each named as it was written and followed by a comma.
-pub(crate) fn split(caller: &Caller, by: &[String]) -> Result<String, Refusal> {
+pub(crate) fn split(caller: &Caller, by: &[String]) -> Result<Sql, Refusal> {
     let values: Result<Vec<_>, _> = by.iter().map(|name| search_field(name)).collect();
     Ok(named(
         by,
@@ -124,21 +126,16 @@ pub(crate) fn split(caller: &Caller, by: &[String]) -> Result<String, Refusal> {
     ))
 }
 
-fn named(names: &[String], values: &[String]) -> String {
+fn named(names: &[String], values: &[Sql]) -> Sql {
     let column =
-        |(name, value): (&String, _)| format!("{value} AS \"{}\", ", name.replace('"', "\"\""));
-    names.iter().zip(values).map(column).collect()
+        |(name, value): (&String, &Sql)| sql!("{value} AS {name}, ", value, name = Sql::name(name));
+    Sql::join(names.iter().zip(values).map(column), "")
 }
 
 /// The statement that counts the events of a search. Without `may_read`, it reads no summary.
-fn counting(
-    query: &Query,
-    frame: &Frame,
-    shape: Shape,
-    may_read: bool,
-) -> Result<String, QueryError> {
+fn counting(query: &Query, frame: &Frame, shape: Shape, may_read: bool) -> Result<Sql, QueryError> {
     let mut conditions = summaries::conditions(query.search(), &frame.variables)?;
-    conditions.extend((frame.hidden_names.iter()).map(|name| format!("event_name <> '{name}'")));
+    conditions.extend((frame.hidden_names.iter()).map(|name| sql!("event_name <> '{name}'", name)));
     let values = query.by.iter().map(|name| search_field(name));
     let values = values.collect::<Result<Vec<_>, _>>()?;
     let is_over_time = matches!(shape, Shape::OverTime | Shape::Durations);
@@ -154,28 +151,43 @@ fn counting(
         _ => wanted.counts(),
     };
     let (time, band) = match &rows {
-        Some(rows) => (format!("to_timestamp_micros({})", rows.micros), rows.key),
-        None => ("timestamp".to_owned(), summaries::POWER_OF_TWO),
+        Some(rows) => (
+            sql!("to_timestamp_micros({us})", us = rows.micros),
+            rows.key,
+        ),
+        None => ("timestamp".into(), summaries::POWER_OF_TWO),
     };
     let rows = rows.unwrap_or_else(|| wanted.events());
     let (count, from, keys) = (rows.count(), &rows.from, query.by.len());
-    let time = format!(
-        "date_bin(INTERVAL '{} seconds', {time}) AS time",
-        frame.step_ms / 1000
+    let time = sql!(
+        "date_bin(INTERVAL '{step_s} seconds', {time}) AS time",
+        time,
+        step_s = frame.step_ms / 1000
     );
     let columns = named(&query.by, &values);
     Ok(match shape {
-        Shape::Durations => format!(
+        Shape::Durations => sql!(
             "SELECT time, power(2.0, band) AS le, value FROM (SELECT {time}, {band} AS band, {count} AS value \
-             FROM {from} GROUP BY 1, 2) WHERE band IS NOT NULL"
+             FROM {from} GROUP BY 1, 2) WHERE band IS NOT NULL",
+            time,
+            band,
+            count,
+            from
         ),
-        Shape::OverTime => format!(
-            "SELECT {time}, {columns}{count} AS value FROM {from}{}",
-            grouping(keys + 1)
+        Shape::OverTime => sql!(
+            "SELECT {time}, {columns}{count} AS value FROM {from}{grouping}",
+            time,
+            columns,
+            count,
+            from,
+            grouping = grouping(keys + 1)
         ),
-        _ => format!(
-            "SELECT {columns}{count} AS value FROM {from}{}",
-            grouping(keys)
+        _ => sql!(
+            "SELECT {columns}{count} AS value FROM {from}{grouping}",
+            columns,
+            count,
+            from,
+            grouping = grouping(keys)
         ),
     })
 }
@@ -263,7 +275,7 @@ impl Service {
                 );
                 if let Some(window) = frame.window() {
                     count.from.clear();
-                    (count.filters).push(frame.seen_sql(window.from_us, window.to_us));
+                    (count.filters).push(frame.seen_sql(window.from_us, window.to_us).into());
                 }
                 let (every, ms) = if is_over_time {
                     unit(&count.every, frame.step_ms)
@@ -332,7 +344,7 @@ impl Service {
     async fn series_of_either(
         &self,
         caller: &Caller,
-        sql: impl Fn(bool) -> Result<String, QueryError>,
+        sql: impl Fn(bool) -> Result<Sql, QueryError>,
         frame: &Frame,
         bounds: Bounds,
     ) -> Result<Found, Refusal> {

@@ -7,7 +7,8 @@ use watershed_actors::now_us;
 use watershed_policy::{KIND, Kept, Layers, NAME, Policy, Stored, takes_more};
 use watershed_reports::time;
 use watershed_schema::proto::{PolicyPreview, PolicyRequest, RetentionPreview, RulePreview};
-use watershed_schema::{EVENT_TYPES, TenantId};
+use watershed_schema::sql::Sql;
+use watershed_schema::{EVENT_TYPES, TenantId, sql};
 use watershed_supervision::boxed;
 use watershed_usage::{Day, Tally};
 
@@ -121,8 +122,8 @@ impl Service {
                 (all.0.max(one.0), all.1.max(one.1))
             });
         let is_past = |kept: Kept| match kept.end_us(now_us) {
-            Some(end) => format!("timestamp < '{}'", time(end)),
-            None => "false".to_owned(),
+            Some(end) => sql!("timestamp < {end}", end = Sql::text(&time(end))),
+            None => "false".into(),
         };
         let mut expired = Vec::new();
         for ((_, name), (old, new)) in EVENT_TYPES.into_iter().zip(kept) {
@@ -132,12 +133,14 @@ impl Service {
             {
                 continue;
             }
-            let condition = format!(
-                "event_type = '{name}' AND {} AND ({} OR NOT ({IS_CALL}))",
-                is_past(new),
-                is_past(longest.1)
+            let condition = sql!(
+                "event_type = {name} AND {own} AND ({longest} OR NOT ({IS_CALL}))",
+                IS_CALL,
+                name = Sql::text(name),
+                own = is_past(new),
+                longest = is_past(longest.1)
             );
-            let loss = self.loss(caller, tenant, &condition).await?;
+            let loss = self.loss(caller, tenant, condition).await?;
             if new < old || loss.rows > 0 {
                 expired.push(RetentionPreview {
                     tenant: tenant.as_str().to_owned(),

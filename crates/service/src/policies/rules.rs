@@ -19,7 +19,8 @@ use watershed_policy::{Action, Fates, Rule, takes_more};
 use watershed_query::{QueryError, batch_bytes};
 use watershed_reports::{Reader, time};
 use watershed_schema::proto::{Loss, LossExample, LossGroup, PolicyPreview};
-use watershed_schema::{BatchBuilder, Column, DAY_US, EventWriter, Kind, TenantId};
+use watershed_schema::sql::Sql;
+use watershed_schema::{BatchBuilder, Column, DAY_US, EventWriter, Kind, TenantId, sql};
 
 use super::removed::Removals;
 use crate::Service;
@@ -63,7 +64,11 @@ impl Service {
     ) -> Result<(), Refusal> {
         let failed = |error| Failures::of(caller).query(&error);
         let (from, to) = (time(now_us() - DAY_US), time(now_us()));
-        let is_recent = format!("timestamp > '{from}' AND timestamp <= '{to}'");
+        let is_recent = sql!(
+            "timestamp > {from} AND timestamp <= {to}",
+            from = Sql::text(&from),
+            to = Sql::text(&to)
+        );
         let actions = after.iter().map(|rule| rule.action());
         let actions = actions
             .collect::<Result<Vec<_>, _>>()
@@ -101,12 +106,20 @@ impl Service {
             }
             let overlaps =
                 |other: &usize| groups.iter().any(|one| one.rules[at] && one.rules[*other]);
-            let mut condition = format!("{is_recent} AND {}", after[at].condition());
+            let mut condition = sql!(
+                "{is_recent} AND {own}",
+                is_recent,
+                own = after[at].condition()
+            );
             for other in earlier.into_iter().filter(overlaps) {
-                condition += &format!(" AND ({}) IS NOT TRUE", after[other].condition());
+                condition = sql!(
+                    "{condition} AND ({other}) IS NOT TRUE",
+                    condition,
+                    other = after[other].condition()
+                );
             }
             let (examined, lost) = if after[at].drop {
-                (matched, self.loss(caller, tenant, &condition).await?)
+                (matched, self.loss(caller, tenant, condition).await?)
             } else {
                 // An event that another rule drops is not changed.
                 let others = (0..after.len()).filter(|other| !decides(&at) && decides(other));

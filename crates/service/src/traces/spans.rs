@@ -133,7 +133,7 @@ impl Service {
         let sql =
             watershed_reports::names::span_names_sql(names, &criteria.scope().map_err(refusal)?);
         let mut reading = Reading::new(self, caller);
-        let rows = reading.table(Some(sql)).await?;
+        let rows = reading.table(Some(sql.into())).await?;
         reading.respond(move || encode(Names::read(&rows)))
     }
 }

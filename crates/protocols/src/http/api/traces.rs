@@ -150,7 +150,7 @@ async fn map(
     InQuery(options): InQuery<Options>,
     caller: Authenticated,
 ) -> Result<Typed<Json<ServiceMap>>, ApiError> {
-    let json = service.service_map(&caller, options.scope()?).await?;
+    let json = service.service_map(&caller, options.scope()?, false).await?;
     Ok(Typed::encoded(json))
 }
 

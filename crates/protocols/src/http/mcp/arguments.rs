@@ -6,6 +6,8 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use watershed_schema::sql;
+use watershed_schema::sql::Sql;
 use watershed_schema::{Column, Search};
 use watershed_service::{Refusal, Selection, TimeRange};
 
@@ -179,8 +181,12 @@ pub(super) struct Times {
 impl Times {
     /// The SQL condition for the events of this range that match a search.
     pub(super) fn condition(&self, query: &str) -> String {
-        let (from, to, search) = (&self.from, &self.to, condition(query));
-        format!("timestamp >= '{from}' AND timestamp <= '{to}' AND {search}")
+        format!("{} AND {}", self.range(), condition(query))
+    }
+
+    pub(super) fn range(&self) -> Sql {
+        let [from, to] = [&self.from, &self.to].map(|at| Sql::text(at));
+        sql!("timestamp >= {from} AND timestamp <= {to}", from, to)
     }
 
     pub(super) fn selection(&self, query: &str) -> Result<Selection, Refusal> {

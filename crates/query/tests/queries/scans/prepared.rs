@@ -74,8 +74,7 @@ impl Shop {
 
     async fn prepare(&mut self, end_us: i64) {
         let mut work = WorkAhead::new(&self.restart().await, Duration::ZERO);
-        let statements = watershed_reports::summaries::statements(end_us, &Placeholders::default())
-            .expect("valid");
+        let statements = watershed_reports::summaries::statements(end_us, &Placeholders::default());
         let rounds = async {
             while !work
                 .for_views(&tenants(), &statements, end_us)

@@ -131,7 +131,7 @@ async fn types(call: &Call, query: &str, times: &Times) -> Result<Vec<Value>, Re
              FROM ({}) GROUP BY GROUPING SETS ((event_type), (event_type, service_name), (event_type, event_name)))
            WHERE name IS NOT NULL OR part = {OF_TYPE})
          WHERE place <= {NAMES_MAX} + 1 ORDER BY total DESC, event_type, place, part LIMIT {}",
-        names_sql(&times.condition(""), query).map_err(|error| Refusal::Invalid(error.to_string()))?,
+        names_sql(&times.range(), query).map_err(|error| Refusal::Invalid(error.to_string()))?,
         TYPES_MAX * (2 * NAMES_MAX + 3)
     );
     let (rows, mut types) = (select(call, sql).await?, Vec::new());

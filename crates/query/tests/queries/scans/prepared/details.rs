@@ -114,7 +114,7 @@ async fn vitals_whose_labels_do_not_fit_into_memory_are_counted() {
         };
         reader(&Engine::new(Arc::clone(&hot) as _, None, limits))
     });
-    let statements = summaries::statements(END_US, &Placeholders::default()).unwrap();
+    let statements = summaries::statements(END_US, &Placeholders::default());
     let packed = statements.iter().find(|sql| sql.contains("_final_vitals"));
     let count = format!(
         "SELECT count(*) AS n FROM (SELECT unnest(finals) FROM ({}))",

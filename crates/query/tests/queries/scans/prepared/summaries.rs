@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use fastrand::Rng;
 use serde_json::{Value, json};
-use watershed_query::Frame;
+use watershed_query::{Frame, Optimization};
+use watershed_reports::errors::Marks;
 use watershed_reports::measures::{self, Times};
 use watershed_reports::summaries::{self, Summary};
 use watershed_reports::{Reader, time};
-use watershed_schema::{BatchBuilder, Column, TenantId};
+use watershed_schema::{BatchBuilder, Column, Placeholders, TenantId};
 
 use super::{END_US, HOUR_US, SHARD, Shop, TRACES, reader, selection};
 
@@ -21,7 +22,9 @@ fn add(batch: &mut BatchBuilder, tenant: &str, n: i64) {
         batch.row(None, |row| {
             let mut one_of = |column, values: &[&str]| {
                 let value = values[random.usize(..values.len())];
-                if !value.is_empty() {
+                if value.starts_with('{') {
+                    row.json(column, value);
+                } else if !value.is_empty() {
                     row.str(column, &value.replace('#', tenant));
                 }
             };
@@ -43,8 +46,25 @@ fn add(batch: &mut BatchBuilder, tenant: &str, n: i64) {
                     one_of(Column::SpanId, &["v1", "v2", "v3", "", "", ""]);
                     row.float(Column::VitalValue, (n * 37 % 900) as f64);
                 }
-                "trace" => one_of(Column::ParentId, &["00000000000000aa", "", ""]),
+                "trace" => {
+                    one_of(Column::ParentId, &["00000000000000aa", "", ""]);
+                    one_of(
+                        Column::Data,
+                        &[r#"{"kind":3}"#, r#"{"kind":3,"trace_state":"ot=th:8"}"#, ""],
+                    );
+                    one_of(Column::DbSystem, &["postgresql", "", ""]);
+                    one_of(Column::DbStatement, &["SELECT 1", "SELECT 2", "COMMIT", ""]);
+                    one_of(Column::HttpUrl, &["http://#:80/a", "http://u:p@#:80?b", ""]);
+                }
                 _ => {}
+            }
+            if n % 7 == 0 && ["trace", "log"].contains(&kind) {
+                row.str(Column::TraceId, &format!("{n:032}"));
+                row.str(
+                    Column::ErrorType,
+                    ["LockError", "KeyError"][usize::from(n % 3 > 0)],
+                );
+                row.str(Column::ErrorMessage, "failed");
             }
             if kind != "log" && n % 9 > 0 {
                 row.float(Column::DurationMs, (n * 53 % 700) as f64 / 4.0);
@@ -52,7 +72,9 @@ fn add(batch: &mut BatchBuilder, tenant: &str, n: i64) {
             row.str(Column::Id, &format!("{kind} {n}"));
             row.str(Column::Ns, tenant);
             row.str(Column::EventType, kind);
-            row.str(Column::ActorId, &format!("u{}", n % 40));
+            if kind != "log" {
+                row.str(Column::ActorId, &format!("u{}", n % 40));
+            }
             row.int(Column::Timestamp, n % (3 * TRACES) * HOUR_US / TRACES);
         });
     }
@@ -101,7 +123,13 @@ async fn reports(shop: &mut Shop, search: &str, from_us: i64) -> Vec<Value> {
             .await
             .expect("valid")
     ));
+    let errors = own
+        .errors(&within(""), &Marks::default(), None, false)
+        .await;
+    all.push(json!(errors.expect("valid")));
     for (measure, by, step_ms) in [
+        ("duration_p95", "db_template", 0),
+        ("duration_p50", "called_host", 0),
         ("request_rate", "service", 300_000),
         ("error_rate", "env", 3_600_000),
         ("latency_p95", "service", 600_000),
@@ -127,6 +155,49 @@ async fn reports(shop: &mut Shop, search: &str, from_us: i64) -> Vec<Value> {
         all.push(rows.into());
     }
     all
+}
+
+/// Every statement of the work ahead, also of a future summary, has the rows that it has without any fast path.
+/// The values that keep events in the order of their arrival are compared through their reports.
+async fn compare_all(shop: &mut Shop, search: &str) {
+    let engine = shop.restart().await;
+    let readers = [reader(&engine), reader(&engine.without(Optimization::ALL))];
+    for sql in summaries::statements(END_US, &Placeholders::default()) {
+        let mut both = Vec::new();
+        for own in &readers {
+            let mut rows: Vec<Value> = own
+                .select(sql.replace("'any'", "'default-web'"))
+                .await
+                .expect("valid");
+            for row in rows.iter_mut().filter_map(Value::as_object_mut) {
+                row.retain(|name, _| !["reports", "finals"].contains(&name.as_str()));
+                if let Some(Value::String(tallies)) = row.get_mut("tallies") {
+                    let mut all: Value = serde_json::from_str(tallies).expect("valid");
+                    all["groups"]
+                        .as_array_mut()
+                        .expect("valid")
+                        .sort_by_key(Value::to_string);
+                    *tallies = all.to_string();
+                }
+            }
+            rows.sort_by_cached_key(Value::to_string);
+            both.push(rows);
+        }
+        assert!(!both[0].is_empty() && both[0] == both[1], "{sql}");
+    }
+    let [summarised, general] =
+        [search.to_owned(), format!("{ANY} {search}")].map(|search| selection(&search, 0));
+    let errors = async |selection| {
+        let found = readers[0]
+            .errors(selection, &Marks::default(), None, true)
+            .await;
+        json!(found.expect("valid"))
+    };
+    assert_eq!(
+        errors(&summarised).await,
+        errors(&general).await,
+        "{search}"
+    );
 }
 
 /// The templates and their counts. The sum of a trend is exact too.
@@ -186,6 +257,7 @@ async fn summaries_agree_with_the_events_also_after_late_ones_and_an_erasure() {
             "{found:?}"
         );
         assert!(!json!(found).to_string().contains("other-"));
+        compare_all(&mut shop, search).await;
         let found = patterns(&mut shop, search, from_us).await;
         assert_eq!(
             found,
