@@ -17,15 +17,33 @@ export function inEnvironment(search = "") {
 export const inEnvironmentSql = (condition) =>
   param("environment") ? `(${condition}) AND ${searchSql(inEnvironment())}` : condition;
 
+/** The parameter that takes the environment. The test `docs_page_is_current` writes this from the routes. */
+const PARAMETERS = {
+  "/v1/histogram": "q",
+  "/v1/services": "environment",
+  "/v1/services/health": "environment",
+  "/v1/services/map": "environment",
+  "/v1/services/calls": "environment",
+  "/v1/search/traces": "environment",
+  "/v1/errors": "q",
+  "/v1/errors/{fingerprint}": "q",
+  "/v1/logs/patterns": "q",
+  "/v1/outliers": "q",
+  "/v1/web-vitals": "q",
+  "/v1/persons": "q",
+};
+
 /** The same for the path of a report. Any other stays as it is. @param {string} path below `/v1/` */
 export function pathInEnvironment(path) {
   if (!param("environment")) return path;
   const [name, text] = path.split("?");
   const query = new URLSearchParams(text);
-  if (/^(services(\/map|\/health)?|search\/traces)$/.test(name)) query.set("environment", param("environment"));
-  else if (/^(errors(\/\w+)?|histogram|logs\/patterns|outliers|web-vitals|persons)$/.test(name) && !query.has("who"))
-    query.set("q", inEnvironment(query.get("q") ?? ""));
-  else return path;
+  const matches = (/** @type {string} */ route) =>
+    new RegExp(`^${route.replace(/{\w+}/g, "[^/]+")}$`).test(`/v1/${name}`);
+  const [, parameter] = Object.entries(PARAMETERS).find(([route]) => matches(route)) ?? [];
+  // A person is looked for in all environments.
+  if (!parameter || query.has("who")) return path;
+  query.set(parameter, parameter === "q" ? inEnvironment(query.get("q") ?? "") : param("environment"));
   return `${name}?${query}`;
 }
 

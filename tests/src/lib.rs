@@ -20,6 +20,7 @@ pub mod protobuf;
 pub mod pump;
 pub mod pyiceberg;
 pub mod released;
+pub mod routes;
 pub mod server;
 pub mod workerd;
 

@@ -23,9 +23,10 @@ mod world;
 
 use watershed_test_support::servers::{BUCKET, Seaweed};
 use watershed_tests::cluster::{DISTRIBUTED, SPILLING};
+use watershed_tests::{curl, routes};
 
 use events::{SECRET, Stage};
-use requests::Grammar;
+use requests::{Grammar, Request};
 use world::World;
 
 /// `TENANTS_REQUESTS` selects longer runs.
@@ -37,7 +38,17 @@ fn setting(name: &str, default: u64) -> u64 {
 async fn compare(worlds: &[World; 2], grammar: &mut Grammar, tier: &str, count: u64) {
     let (mut differences, mut failed) = (Vec::new(), 0);
     let random = Vec::from_iter((0..count).map(|_| grammar.request()));
-    for (number, request) in requests::known().iter().chain(&random).enumerate() {
+    let openapi =
+        serde_json::from_str(&curl::get(&format!("{}/openapi.json", worlds[0].nodes[0].http)).body)
+            .expect("JSON");
+    let examples = routes::reading().filter_map(|route| {
+        route.example(
+            &openapi,
+            "from=2025-03-01T01:00:00Z&to=2025-03-04T00:00:00Z",
+        )
+    });
+    let known = Vec::from_iter(examples.map(Request::Get).chain(requests::known()));
+    for (number, request) in known.iter().chain(&random).enumerate() {
         let (alone, shared) = tokio::join!(
             responses::of(&worlds[0], number, request),
             responses::of(&worlds[1], number, request)
@@ -72,7 +83,7 @@ async fn compare(worlds: &[World; 2], grammar: &mut Grammar, tier: &str, count: 
         differences.len(),
         differences.join("\n")
     );
-    let all = requests::known().len() as u64 + count;
+    let all = known.len() as u64 + count;
     assert!((1..all / 2).contains(&failed), "{tier}: {failed} errors");
 }
 

@@ -36,12 +36,11 @@ use watershed_schema::TenantId;
 use watershed_service::Service;
 use watershed_sources::registry::{self, Protocol};
 
+use crate::endpoint::Endpoint;
 use crate::http::{iceberg, refusal_json};
 use crate::patience::retried;
 use crate::port::Port;
 use crate::{codes, headers};
-use endpoints::Endpoint;
-pub(crate) use endpoints::access_rule;
 #[cfg(test)]
 pub(crate) use endpoints::http_endpoints;
 pub use endpoints::is_stream;

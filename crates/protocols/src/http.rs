@@ -26,8 +26,9 @@ use std::sync::Arc;
 use axum::{Extension, Router};
 use watershed_service::{Caller, Service};
 
+use crate::endpoint::Endpoint;
 pub use answer::refusal_json;
-use openapi::{AccessRule, Route};
+use openapi::Route;
 
 /// The parts of the HTTP API that are not operations of the service.
 pub struct HttpSettings {
@@ -48,24 +49,21 @@ pub struct HttpSettings {
 pub(crate) struct Context {
     service: Service,
     settings: Arc<HttpSettings>,
-    access: AccessRule,
 }
 
 /// The caller, which the guard adds to every request that is not public.
 type Authenticated = Extension<Arc<Caller>>;
 
-pub(crate) fn router(service: Service, settings: HttpSettings, access: AccessRule) -> Router {
+pub(crate) fn router(service: Service, settings: HttpSettings) -> Router {
     let settings = Arc::new(settings);
-    routes().with_state(Context {
-        service,
-        settings,
-        access,
-    })
+    routes().with_state(Context { service, settings })
 }
 
-/// Each of these needs an entry in `guard/endpoints.rs`.
+/// Those that are not described need an entry in `guard/endpoints.rs`.
 pub(crate) fn routes() -> Router<Context> {
-    let add = |router: Router<_>, route: Route| router.route(route.operation.path, route.handler);
+    let add = |router: Router<_>, route: Route| {
+        router.route(route.operation.endpoint.path, route.handler)
+    };
     (described().into_iter().fold(Router::new(), add))
         .merge(otlp::routes())
         .merge(sources::routes())
@@ -75,6 +73,13 @@ pub(crate) fn routes() -> Router<Context> {
         .merge(mcp::routes())
         .merge(prometheus::routes())
         .merge(sentry::routes())
+}
+
+/// The declarations of our own API.
+pub(crate) fn endpoints() -> impl Iterator<Item = Endpoint> {
+    described()
+        .into_iter()
+        .map(|route| route.operation.endpoint)
 }
 
 /// The routes of our own API, in the order of its OpenAPI document.

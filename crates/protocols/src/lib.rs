@@ -5,6 +5,7 @@
 
 mod codes;
 mod csv;
+mod endpoint;
 mod grpc;
 mod guard;
 mod headers;
@@ -31,7 +32,7 @@ pub use port::Port;
 /// All HTTP routes, behind access control.
 pub fn http_router(service: &Service, settings: HttpSettings) -> Router {
     let metrics_public = settings.metrics_public;
-    let router = http::router(service.clone(), settings, guard::access_rule);
+    let router = http::router(service.clone(), settings);
     guard::protect(router, Port::Http, service, metrics_public)
 }
 

@@ -120,10 +120,9 @@ pub(crate) fn known() -> Vec<Request> {
         Request::Postgres("SELECT * FROM pg_class, pg_database, pg_roles".to_owned()),
         Request::Get("/v1/fields?from=2025-01-01T00:00:00Z".to_owned()),
         Request::Get("/v1/search?columns=id&q=person_id:u0+OR+http_path:*".to_owned()),
-        Request::Get("/v1/services?from=2025-01-01&to=2025-12-31".to_owned()),
         Request::Get("/v1/services/health?to=2025-03-01T12:00:00Z".to_owned()),
         Request::Get("/v1/joins?to=2025-03-01T02:00:00Z".to_owned()),
-        Request::Get("/v1/services/map?from=2025-01-01&to=2025-12-31".to_owned()),
+        Request::Get("/v1/services/map?from=2025-01-01&to=2025-12-31&exact=true".to_owned()),
         Request::Get("/v1/search/traces?from=2025-01-01&to=2025-12-31".to_owned()),
         Request::Get(format!("/v1/traces/{:032x}/tree", 1)),
     ];
@@ -210,7 +209,6 @@ fn of_shared_indexes_and_catalogs() -> [Request; 11] {
 fn of_reports() -> Vec<Request> {
     let range = "from=2025-03-01T01:00:00Z&to=2025-03-04T00:00:00Z";
     vec![
-        Request::Get(format!("/v1/errors?{range}&persons=true")),
         Request::Get(format!("/v1/logs/patterns?{range}")),
         Request::Get(format!("/v1/histogram?{range}&by=level&bucket_ms=3600000")),
         Request::Get(format!("/v1/search/unmatched?{range}&q=actor_id:none")),

@@ -1,162 +1,79 @@
-//! The access rule of every route and RPC. `docs/reference/endpoints.md` is generated from this table, and
-//! the access matrix test is generated from that page.
+//! Finds the declaration of a request's route or RPC. The routes of our own API have theirs with their handlers.
+//!
+//! `docs/reference/endpoints.md` is generated from all of them, and the access matrix test from that page.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use http::Method;
-use watershed_access::Access;
+use watershed_access::Access::{
+    self, Admin, AnyKey, Catalog, ClusterAdmin, Edit, Ingest, KeyAdmin, Public, Query,
+};
 use watershed_sources::registry;
 
-use crate::port::Port;
-use Access::{
-    Admin, AnyKey, Catalog, ClusterAdmin, Edit, Ingest, KeyAdmin, Metrics, Public, Query,
+use crate::endpoint::{
+    CATALOG, EDIT, Endpoint, INGEST, LOOKUP, NO_EVENTS, PUBLIC, SAMPLE, SCAN, SERIES, SUMMARY,
+    needing,
 };
-
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Endpoint {
-    /// An HTTP method, or [`GRPC`].
-    pub(super) method: &'static str,
-    /// In the router's syntax, with `{name}` and `{*rest}`.
-    pub(super) path: &'static str,
-    pub(super) access: Access,
-    /// The name of the audit event that every call produces.
-    pub(super) audit: Option<&'static str>,
-}
+use crate::port::Port;
 
 const GRPC: &str = "gRPC";
 /// Its response has the key as a bearer token.
 pub(super) const FLIGHT_HANDSHAKE: &str = "/arrow.flight.protocol.FlightService/Handshake";
 
-/// The ingest paths of the source registry are added to these.
+/// The console, the APIs of other projects, and gRPC.
 #[rustfmt::skip]
 const TABLE: &[Endpoint] = &[
-    get("/livez", Public),
-    get("/readyz", Public),
-    get("/healthz", Public),
-    get("/metrics", Metrics),
-    get("/openapi.json", Public),
-    get("/snippet.js", Public),
-    get("/watershed-client.tgz", Public),
-    get("/v1/projects/{write_key}/settings", Public),
-    get("/", Public),
-    get("/console", Public),
-    get("/console/", Public),
-    get("/console/{*path}", Public),
-    post("/v1/sql", Query),
-    post("/v1/analytics/track", Query),
-    post("/v1/analytics/funnel", Query),
-    post("/v1/analytics/cohort", Query),
-    post("/v1/analytics/ratio", Query),
-    post("/v1/analytics/sessions", Query),
-    post("/v1/analytics/paths", Query),
-    post("/v1/analytics/dropoff", Query),
-    get("/v1/stream", Query),
-    get("/v1/traces/{id}", Query),
-    get("/v1/traces/{id}/tree", Query),
-    get("/v1/search/traces", Query),
-    get("/v1/services", Query),
-    get("/v1/services/health", Query),
-    get("/v1/services/map", Query),
-    get("/v1/joins", Query),
-    get("/v1/sessions/{id}", Query),
-    get("/v1/search", Query),
-    get("/v1/search/unmatched", Query),
-    get("/v1/histogram", Query),
-    get("/v1/errors", Query),
-    get("/v1/errors/{fingerprint}", Query),
-    post("/v1/errors/{fingerprint}/status", Edit).audited("error.status_changed"),
-    post("/v1/errors/{fingerprint}/merge", Edit).audited("error.merged"),
-    get("/v1/logs/patterns", Query),
-    get("/v1/outliers", Query),
-    get("/v1/web-vitals", Query),
-    get("/v1/persons", Query),
-    post("/v1/search/sessions", Query),
-    post("/v1/panels", Query),
-    get("/v1/dashboards", Query),
-    get("/v1/dashboards/{name}", Query),
-    post("/v1/dashboards/{name}", Edit).audited("object.put"),
-    post("/v1/dashboards/{name}/delete", Edit).audited("object.deleted"),
-    get("/v1/searches", Query),
-    post("/v1/searches/{name}", Edit).audited("object.put"),
-    post("/v1/searches/{name}/delete", Edit).audited("object.deleted"),
-    get("/v1/rules", Query),
-    post("/v1/rules", Edit).audited("rules.applied"),
-    post("/v1/rules/test", Query),
-    post("/v1/rules/{name}/delete", Edit).audited("object.deleted"),
-    post("/v1/alerts/dismiss", Edit).audited("alerts.dismissed"),
-    get("/v1/silences", Query),
-    post("/v1/silences/{name}", Edit).audited("object.put"),
-    post("/v1/silences/{name}/delete", Edit).audited("object.deleted"),
-    get("/v1/fields", Query),
-    post("/v1/facets", Query),
-    get("/v1/usage", Query),
-    get("/v1/usage/largest", Query),
-    get("/v1/tenants", Catalog),
-    get("/v1/policies", Query),
-    get("/v1/policy", Query),
-    post("/v1/policy", Admin).audited("policy.applied"),
-    post("/v1/policy/preview", Query),
-    post("/v1/policy/delete", Admin).audited("policy.deleted"),
-    get("/v1/cdc/checkpoint", Ingest),
-    post("/v1/cdc/checkpoint", Ingest),
-    get("/v1/sign-in", Public),
-    post("/v1/sign-in/start", Public),
-    post("/v1/sign-in/finish", Public),
-    post("/v1/sign-out", AnyKey).audited("signed_out"),
-    get("/v1/keys", KeyAdmin),
-    post("/v1/keys", KeyAdmin).audited("key.created"),
-    post("/v1/keys/{id}/revoke", KeyAdmin).audited("key.revoked"),
-    get("/iceberg/{*path}", Catalog),
-    get("/prometheus/api/v1/query", Query),
-    post("/prometheus/api/v1/query", Query),
-    get("/prometheus/api/v1/query_range", Query),
-    post("/prometheus/api/v1/query_range", Query),
-    get("/prometheus/api/v1/query_exemplars", Query),
-    post("/prometheus/api/v1/query_exemplars", Query),
-    get("/prometheus/api/v1/format_query", Query),
-    post("/prometheus/api/v1/format_query", Query),
-    get("/prometheus/api/v1/series", Query),
-    post("/prometheus/api/v1/series", Query),
-    get("/prometheus/api/v1/labels", Query),
-    post("/prometheus/api/v1/labels", Query),
-    get("/prometheus/api/v1/label/{name}/values", Query),
-    post("/prometheus/api/v1/label/{name}/values", Query),
-    get("/prometheus/api/v1/metadata", Query),
-    get("/prometheus/api/v1/rules", Query),
-    get("/prometheus/api/v1/alerts", Query),
-    get("/prometheus/api/v1/status/buildinfo", Query),
-    get("/prometheus/api/v1/status/tsdb", Query),
-    get("/prometheus/-/healthy", Public),
-    get("/prometheus/-/ready", Public),
-    get("/jaeger/api/services", Query),
-    get("/jaeger/api/services/{service}/operations", Query),
-    get("/jaeger/api/operations", Query),
-    get("/jaeger/api/traces", Query),
-    get("/jaeger/api/traces/{id}", Query),
-    get("/jaeger/api/dependencies", Query),
-    get("/jaeger/api/v3/services", Query),
-    get("/jaeger/api/v3/operations", Query),
-    get("/jaeger/api/v3/trace-summaries", Query),
-    get("/jaeger/api/v3/traces", Query),
-    get("/jaeger/api/v3/traces/{id}", Query),
-    get("/api/0/organizations/{organization}/chunk-upload/", Edit),
-    post("/api/0/organizations/{organization}/chunk-upload/", Edit).audited("source_maps.uploaded"),
-    post("/api/0/organizations/{organization}/artifactbundle/assemble/", Edit),
-    post("/api/0/organizations/{organization}/releases/", Edit),
-    get("/api/0/organizations/{organization}/releases/{version}/", Edit),
-    Endpoint { method: "PUT", ..get("/api/0/organizations/{organization}/releases/{version}/", Edit) },
-    post("/api/0/organizations/{organization}/releases/{version}/deploys/", Edit),
-    get("/api/0/organizations/{organization}/repos/", Edit),
-    post("/api/0/projects/{organization}/{project}/releases/", Edit),
-    get("/api/0/projects/{organization}/{project}/releases/{version}/", Edit),
-    Endpoint { method: "PUT", ..get("/api/0/projects/{organization}/{project}/releases/{version}/", Edit) },
-    post("/mcp", Query),
-    get("/v1/status", Query),
-    get("/v1/cluster", ClusterAdmin),
-    get("/v1/lake", ClusterAdmin),
-    get("/v1/dead-letters", ClusterAdmin),
-    post("/v1/dead-letters/replay", ClusterAdmin).audited("dead_letters.replayed"),
+    get("/v1/projects/{write_key}/settings", PUBLIC),
+    get("/", PUBLIC),
+    get("/console", PUBLIC),
+    get("/console/", PUBLIC),
+    get("/console/{*path}", PUBLIC),
+    get("/iceberg/{*path}", CATALOG),
+    get("/prometheus/api/v1/query", SERIES),
+    post("/prometheus/api/v1/query", SERIES),
+    get("/prometheus/api/v1/query_range", SERIES),
+    post("/prometheus/api/v1/query_range", SERIES),
+    get("/prometheus/api/v1/query_exemplars", SERIES),
+    post("/prometheus/api/v1/query_exemplars", SERIES),
+    get("/prometheus/api/v1/format_query", NO_EVENTS),
+    post("/prometheus/api/v1/format_query", NO_EVENTS),
+    get("/prometheus/api/v1/series", SERIES),
+    post("/prometheus/api/v1/series", SERIES),
+    get("/prometheus/api/v1/labels", SERIES),
+    post("/prometheus/api/v1/labels", SERIES),
+    get("/prometheus/api/v1/label/{name}/values", SERIES),
+    post("/prometheus/api/v1/label/{name}/values", SERIES),
+    get("/prometheus/api/v1/metadata", SERIES),
+    get("/prometheus/api/v1/rules", NO_EVENTS),
+    get("/prometheus/api/v1/alerts", NO_EVENTS),
+    get("/prometheus/api/v1/status/buildinfo", NO_EVENTS),
+    get("/prometheus/api/v1/status/tsdb", SERIES),
+    get("/prometheus/-/healthy", PUBLIC),
+    get("/prometheus/-/ready", PUBLIC),
+    get("/jaeger/api/services", SUMMARY),
+    get("/jaeger/api/services/{service}/operations", SUMMARY),
+    get("/jaeger/api/operations", SUMMARY),
+    get("/jaeger/api/traces", LOOKUP),
+    get("/jaeger/api/traces/{id}", LOOKUP),
+    get("/jaeger/api/dependencies", SAMPLE),
+    get("/jaeger/api/v3/services", SUMMARY),
+    get("/jaeger/api/v3/operations", SUMMARY),
+    get("/jaeger/api/v3/trace-summaries", LOOKUP),
+    get("/jaeger/api/v3/traces", LOOKUP),
+    get("/jaeger/api/v3/traces/{id}", LOOKUP),
+    get("/api/0/organizations/{organization}/chunk-upload/", EDIT),
+    post("/api/0/organizations/{organization}/chunk-upload/", EDIT).audited("source_maps.uploaded"),
+    post("/api/0/organizations/{organization}/artifactbundle/assemble/", EDIT),
+    post("/api/0/organizations/{organization}/releases/", EDIT),
+    get("/api/0/organizations/{organization}/releases/{version}/", EDIT),
+    EDIT.at("PUT", "/api/0/organizations/{organization}/releases/{version}/"),
+    post("/api/0/organizations/{organization}/releases/{version}/deploys/", EDIT),
+    get("/api/0/organizations/{organization}/repos/", EDIT),
+    post("/api/0/projects/{organization}/{project}/releases/", EDIT),
+    get("/api/0/projects/{organization}/{project}/releases/{version}/", EDIT),
+    EDIT.at("PUT", "/api/0/projects/{organization}/{project}/releases/{version}/"),
+    post("/mcp", SCAN),
     rpc("/grpc.health.v1.Health/Check", Public),
     rpc("/grpc.health.v1.Health/Watch", Public),
     rpc("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", AnyKey),
@@ -241,37 +158,19 @@ const TABLE: &[Endpoint] = &[
     rpc("/watershed.v1.ClusterService/ConfirmTime", ClusterAdmin).audited("time.confirmed"),
 ];
 
-const fn get(path: &'static str, access: Access) -> Endpoint {
-    Endpoint {
-        method: "GET",
-        path,
-        access,
-        audit: None,
-    }
+const fn get(path: &'static str, rule: Endpoint) -> Endpoint {
+    rule.at("GET", path)
 }
 
-const fn post(path: &'static str, access: Access) -> Endpoint {
-    Endpoint {
-        method: "POST",
-        ..get(path, access)
-    }
+const fn post(path: &'static str, rule: Endpoint) -> Endpoint {
+    rule.at("POST", path)
 }
 
 const fn rpc(path: &'static str, access: Access) -> Endpoint {
-    Endpoint {
-        method: GRPC,
-        ..get(path, access)
-    }
+    needing(access).at(GRPC, path)
 }
 
 impl Endpoint {
-    const fn audited(self, event: &'static str) -> Self {
-        Self {
-            audit: Some(event),
-            ..self
-        }
-    }
-
     /// Ingest and streams have limits of their own, and administration must not wait for tenants.
     pub(super) fn is_scoped(&self) -> bool {
         matches!(self.access, Query | Edit | Catalog) && !is_stream(self.path)
@@ -300,10 +199,15 @@ pub fn is_stream(path: &str) -> bool {
 }
 
 fn all() -> impl Iterator<Item = Endpoint> {
-    let sources = registry::ALL.iter().flat_map(|source| source.endpoints);
-    sources
-        .map(|endpoint| post(endpoint.path, Ingest))
-        .chain(TABLE.iter().copied())
+    static ALL: LazyLock<Vec<Endpoint>> = LazyLock::new(|| {
+        let sources = registry::ALL.iter().flat_map(|source| source.endpoints);
+        let sources = sources.map(|endpoint| post(endpoint.path, INGEST));
+        sources
+            .chain(crate::http::endpoints())
+            .chain(TABLE.iter().copied())
+            .collect()
+    });
+    ALL.iter().copied()
 }
 
 /// Returns the entries of a path, one for each method. As in the router, a literal path wins.
@@ -319,12 +223,6 @@ pub(super) fn find(port: Port, path: &str) -> &'static [Endpoint] {
         .or_else(by_pattern)
         .filter(|entries| (entries[0].method == GRPC) == (port == Port::Grpc))
         .map_or(&[], Vec::as_slice)
-}
-
-/// The rule of a route, for its description.
-pub(crate) fn access_rule(method: &str, path: &str) -> Option<Access> {
-    let found = all().find(|entry| entry.method == method && entry.path == path);
-    found.map(|entry| entry.access)
 }
 
 /// The method and path of every route.
@@ -411,24 +309,33 @@ mod tests {
         assert!(find(Port::Grpc, "/livez").is_empty());
     }
 
+    /// Replaces the part of a file after `start`, up to `end` or its own end. Returns whether that was needed.
+    fn rewrite(name: &str, start: &str, end: &str, expected: &str) -> bool {
+        let file = format!("{}/../../{name}", env!("CARGO_MANIFEST_DIR"));
+        let text = std::fs::read_to_string(&file).unwrap();
+        let (before, rest) = text.split_once(start).unwrap();
+        let (own, after) = rest.split_at(rest.find(end).unwrap_or(rest.len()));
+        let is_outdated = own != expected;
+        if is_outdated {
+            std::fs::write(file, [before, start, expected, after].concat()).unwrap();
+        }
+        is_outdated
+    }
+
     #[test]
     fn docs_page_is_current() {
-        let file = concat!(
-            env!("CARGO_MANIFEST_DIR"),
-            "/../../docs/reference/endpoints.md"
-        );
-        let page = std::fs::read_to_string(file).unwrap();
-        let header = "| Method | Path | Scope | Tenants | Audit event |\n|---|---|---|---|---|\n";
-        let mut expected = page.split_once(header).unwrap().0.to_owned() + header;
+        let (mut rows, mut parameters) = (String::new(), String::new());
         for Endpoint {
             method,
             path,
             access,
             audit,
+            cost,
+            environment,
         } in all()
         {
             let rights = match access {
-                Public | Metrics => "none | -",
+                Public | Access::Metrics => "none | -",
                 AnyKey => "any | -",
                 Ingest => "ingest | own",
                 Query | Catalog => "query | own",
@@ -436,12 +343,24 @@ mod tests {
                 Admin | KeyAdmin => "admin | own",
                 ClusterAdmin => "admin | all",
             };
-            let audit = audit.unwrap_or("-");
-            expected += &format!("| {method} | `{path}` | {rights} | {audit} |\n");
+            let rest = [audit, cost, environment]
+                .map(|cell| cell.unwrap_or("-"))
+                .join(" | ");
+            rows += &format!("| {method} | `{path}` | {rights} | {rest} |\n");
+            parameters.extend(environment.map(|name| format!("  \"{path}\": \"{name}\",\n")));
         }
-        if page != expected {
-            std::fs::write(file, expected).unwrap();
-            panic!("docs/reference/endpoints.md was out of date and has been rewritten; commit it");
-        }
+        let outdated = [
+            rewrite("docs/reference/endpoints.md", "|---|\n", "\n\n", &rows),
+            rewrite(
+                "console/lib/environment.js",
+                "const PARAMETERS = {\n",
+                "};",
+                &parameters,
+            ),
+        ];
+        assert_eq!(
+            outdated, [false; 2],
+            "the page or the console was out of date and has been rewritten; commit it"
+        );
     }
 }

@@ -23,6 +23,7 @@ use super::answer::{EVENTS, Failure};
 use super::openapi::{Draft, Part, Route, post, tagged};
 use super::typed::{ApiError, JsonBody, Typed};
 use super::{Authenticated, Context, answer};
+use crate::endpoint::SCAN;
 use crate::http::answer::Json;
 
 const ABOUT: &str = "Without a range, it covers all time (`docs/reference/analytics.md`). With \
@@ -30,25 +31,25 @@ const ABOUT: &str = "Without a range, it covers all time (`docs/reference/analyt
 
 pub(super) fn routes() -> Vec<Route> {
     let routes = [
-        post("/v1/analytics/track", ask::<proto::TrackRequest>)
+        post("/v1/analytics/track", SCAN, ask::<proto::TrackRequest>)
             .named("analyzeTrack", "Count events, or aggregate a field")
             .example_body(r#"{"event": "Signup", "by": "properties.plan", "every": "day", "since": "7days"}"#),
-        post("/v1/analytics/funnel", ask::<proto::FunnelRequest>)
+        post("/v1/analytics/funnel", SCAN, ask::<proto::FunnelRequest>)
             .named("analyzeFunnel", "Count the actors that reach each step of a funnel")
             .example_body(r#"{"steps": [{"event": "Signup"}, {"event": "Purchase"}], "within": "1d"}"#),
-        post("/v1/analytics/cohort", ask::<proto::CohortRequest>)
+        post("/v1/analytics/cohort", SCAN, ask::<proto::CohortRequest>)
             .named("analyzeCohorts", "Count the actors that return")
             .example_body(r#"{"anchor": {"event": "Signup"}, "activity": {"event": "Purchase"}, "periods": 4}"#),
-        post("/v1/analytics/ratio", ask::<proto::RatioRequest>)
+        post("/v1/analytics/ratio", SCAN, ask::<proto::RatioRequest>)
             .named("analyzeRatio", "Divide the counts of two events")
             .example_body(r#"{"a": {"event": "Purchase"}, "b": {"event": "Signup"}}"#),
-        post("/v1/analytics/sessions", ask::<proto::SessionsRequest>)
+        post("/v1/analytics/sessions", SCAN, ask::<proto::SessionsRequest>)
             .named("analyzeSessions", "Count sessions and their bounces")
             .example_body(r#"{"every": "day", "since": "7days"}"#),
-        post("/v1/analytics/paths", ask::<proto::PathsRequest>)
+        post("/v1/analytics/paths", SCAN, ask::<proto::PathsRequest>)
             .named("analyzePaths", "List the frequent paths after or before an event")
             .example_body(r#"{"event": {"event": "Signup"}, "depth": 2}"#),
-        post("/v1/analytics/dropoff", ask::<proto::DropoffRequest>)
+        post("/v1/analytics/dropoff", SCAN, ask::<proto::DropoffRequest>)
             .named("analyzeDropoff", "Find what the actors that left a funnel have in common")
             .example_body(r#"{"funnel": {"steps": [{"event": "Signup"}, {"event": "Purchase"}], "within": "1d"}, "step": 2}"#),
     ];

@@ -6,18 +6,19 @@ use serde_json::json;
 
 use super::Context;
 use super::openapi::{Draft, Part, Route, get, tagged};
+use crate::endpoint::{METRICS, PUBLIC};
 
 const TEXT: &str = "text/plain";
 
 pub(super) fn routes() -> Vec<Route> {
     let routes = [
-        get("/livez", async || "ok\n".to_owned())
+        get("/livez", PUBLIC, async || "ok\n".to_owned())
             .named("getLiveness", "Check that the process runs"),
-        get("/readyz", ready)
+        get("/readyz", PUBLIC, ready)
             .named("getReadiness", "Check that the node can serve requests")
             .about("The lines after `ok` are conditions that need attention."),
-        get("/healthz", ready).named("getHealth", "The same as /readyz"),
-        get("/metrics", metrics)
+        get("/healthz", PUBLIC, ready).named("getHealth", "The same as /readyz"),
+        get("/metrics", METRICS, metrics)
             .named("getNodeMetrics", "Get the node's own metrics")
             .about("The text format of Prometheus (`docs/reference/node-metrics.md`)."),
     ];

@@ -1,7 +1,7 @@
 //! `GET /openapi.json`: the OpenAPI 3.1 document of our own routes.
 //!
 //! **Invariant:** a [`Route`] is both served and described. Its parameters, body and response come
-//! from the signature of its handler, and its scope from the guard's table.
+//! from the signature of its handler, and its scope from its declaration.
 
 mod access;
 mod draft;
@@ -11,21 +11,16 @@ mod schemas;
 
 use std::sync::OnceLock;
 
-use axum::extract::State;
 use http::StatusCode;
 use serde_json::{Map, Value, json};
-use watershed_access::Access;
 
+use super::answer;
 use super::typed::Typed;
-use super::{Context, answer};
+use crate::endpoint::{Endpoint, PUBLIC};
 use crate::http::answer::Json;
 pub(super) use draft::{Draft, Part};
-use route::Operation;
 pub(super) use route::{Route, get, post, tagged};
 use schemas::Schemas;
-
-/// Finds the access rule of a method and a path.
-pub(crate) type AccessRule = fn(&str, &str) -> Option<Access>;
 
 const INTRODUCTION: &str = "\
 Watershed stores events of every kind in one table, `events`. The pages `docs/…` that descriptions \
@@ -59,23 +54,26 @@ const UNDESCRIBED: [(&str, &[&str]); 10] = [
 ];
 
 pub(super) fn routes() -> Vec<Route> {
-    let route = get("/openapi.json", serve).named("getOpenApi", "Get this document");
+    let route = get("/openapi.json", PUBLIC, serve).named("getOpenApi", "Get this document");
     tagged("Node", [route])
 }
 
-async fn serve(State(context): State<Context>) -> Typed<Json<Map<String, Value>>> {
+async fn serve() -> Typed<Json<Map<String, Value>>> {
     static TEXT: OnceLock<String> = OnceLock::new();
-    let text = TEXT.get_or_init(|| document(context.access).to_string());
+    let text = TEXT.get_or_init(|| document().to_string());
     Typed::new(answer::respond(StatusCode::OK, answer::JSON, text.as_str()))
 }
 
-fn document(access_of: AccessRule) -> Value {
+fn document() -> Value {
     let (mut schemas, mut paths, mut tags) = (Schemas::new(), json!({}), Vec::new());
     let routes = super::described().into_iter().map(|route| route.operation);
     for operation in ingest::operations().chain(routes) {
-        let Operation { method, path, .. } = operation;
-        let access =
-            access_of(method, path).expect("invariant: a test finds a rule for each route");
+        let Endpoint {
+            method,
+            path,
+            access,
+            ..
+        } = operation.endpoint;
         let tag = json!({ "name": operation.tag });
         if !tags.contains(&tag) {
             tags.push(tag);
@@ -111,7 +109,7 @@ mod tests {
 
     #[test]
     fn every_route_is_described_or_follows_another_specification() {
-        let document = document(guard::access_rule);
+        let document = document();
         for (method, path) in guard::http_endpoints() {
             let covers = |pattern: &&str| match pattern.strip_suffix('*') {
                 Some(prefix) => path.starts_with(prefix),
@@ -128,7 +126,7 @@ mod tests {
 
     #[test]
     fn schemas_have_distinct_names_and_parameters_have_descriptions() {
-        let document = document(guard::access_rule);
+        let document = document();
         // The generator adds a number to a name that is taken.
         for name in document["components"]["schemas"]
             .as_object()

@@ -25,6 +25,7 @@ use super::address::Address;
 use super::openapi::{self, Draft, Part, Route};
 use super::typed::Typed;
 use super::{Authenticated, Context, answer, gzip, remote_write, sentry};
+use crate::endpoint::PUBLIC;
 use crate::patience::{admitted, retried};
 use crate::preview::Preview;
 use crate::{headers, inbound};
@@ -83,10 +84,10 @@ impl Part for Package {
 }
 
 pub(super) fn script_route() -> Vec<Route> {
-    let route = openapi::get("/snippet.js", script)
+    let route = openapi::get("/snippet.js", PUBLIC, script)
         .named("getSnippet", "Get the script for web pages")
         .about("It sends the events of a page to this node (`docs/reference/browser.md`).");
-    let client = openapi::get("/watershed-client.tgz", package)
+    let client = openapi::get("/watershed-client.tgz", PUBLIC, package)
         .named("getClientPackage", "Get the TypeScript client")
         .about("A package for `npm install`, of this node's version (`docs/send/workers.md`).");
     openapi::tagged("Ingest", [route, client])

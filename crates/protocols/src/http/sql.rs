@@ -21,6 +21,7 @@ use watershed_service::{Caller, Encoder, ParquetWriter, Refusal, Service, Statem
 use super::openapi::{Draft, Part, Route, post, tagged};
 use super::typed::{self, ApiError, JsonBody, Typed};
 use super::{Authenticated, Context, answer};
+use crate::endpoint::SCAN;
 use crate::sql::{self, ArrowStream};
 use crate::{Csv, headers};
 use write::JsonArray;
@@ -68,7 +69,7 @@ impl Part for Format {
 }
 
 pub(super) fn routes() -> Vec<Route> {
-    let route = post("/v1/sql", run)
+    let route = post("/v1/sql", SCAN, run)
         .named("runSql", "Run a SQL query")
         .about("The result is streamed, and closing the connection cancels the query. An error after the first rows aborts the response, so a complete one has all rows (`docs/reference/sql.md`).")
         .example_body(r#"{"sql": "SELECT service_name, count(*) AS n FROM events WHERE outcome = $1 GROUP BY 1", "params": ["error"]}"#);

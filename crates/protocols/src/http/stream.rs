@@ -17,6 +17,7 @@ use watershed_service::Refusal;
 use super::openapi::{Route, get, tagged};
 use super::typed::Typed;
 use super::{Authenticated, Context, answer};
+use crate::endpoint::SCAN;
 use crate::headers::TENANT;
 
 /// Longest message of a client, bytes: as many patterns as a stream may have, each as long as one may be.
@@ -25,7 +26,7 @@ const COMMAND_BYTES_MAX: usize = 512 << 10;
 const READ_BUFFER_BYTES: usize = 4 << 10;
 
 pub(super) fn routes() -> Vec<Route> {
-    let route = get("/v1/stream", stream)
+    let route = get("/v1/stream", SCAN, stream)
         .named("streamEvents", "Follow events or a live query")
         .about("The response does not end. The `id` of each event is a token from which a new request continues without a loss. A WebSocket to this address carries several subscriptions (`docs/reference/streams.md`).")
         .example_query("topic=log.**&from=earliest");

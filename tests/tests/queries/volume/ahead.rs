@@ -1,4 +1,4 @@
-//! Failures of the work ahead.
+//! The rounds of the work ahead.
 
 use std::time::Duration;
 

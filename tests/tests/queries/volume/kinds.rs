@@ -1,10 +1,10 @@
-//! The cost of a view follows its answer. Every route that reads must declare its kind here.
+//! The cost of a view follows its answer. A route without a case here runs with its example.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
 use serde_json::{Value, json};
+use watershed_tests::routes::{self, Route};
 
 use super::shop::{FLUSHING, Shop, Visit};
 
@@ -12,7 +12,7 @@ const SLICE_ROWS: usize = 256;
 const PREPARING: &[&str] = &[
     FLUSHING,
     "lake.prepared_events=100",
-    "lake.state_interval=1s",
+    "lake.state_interval=1h",
 ];
 /// The visit that lookups find.
 const KNOWN: i64 = 450;
@@ -70,46 +70,54 @@ const SAMPLES: &[Case] = &[
     ("/v1/usage/largest", "attributes.replica"),
 ];
 
-/// These need every event that they select, or run what the caller has written.
-const SCANS: &str = "/v1/analytics/track /v1/analytics/funnel /v1/analytics/cohort /v1/analytics/ratio
-    /v1/analytics/sessions /v1/analytics/paths /v1/analytics/dropoff /v1/web-vitals /v1/stream /v1/panels
-    /v1/rules/test /v1/policy/preview /v1/usage /v1/tenants /v1/services/health /v1/joins /v1/search/unmatched /mcp";
-
-/// `scans::series` of the query crate counts what these read.
-const OF_SERIES: &str =
-    "query query_range query_exemplars series labels label/{name}/values metadata status/tsdb";
-
-const WITHOUT_EVENTS: &str =
-    "/v1/dashboards /v1/dashboards/{name} /v1/searches /v1/rules /v1/silences /v1/policies
-    /v1/policy /v1/status /iceberg/{*path} /prometheus/api/v1/format_query /prometheus/api/v1/rules
-    /prometheus/api/v1/alerts /prometheus/api/v1/status/buildinfo";
-
-fn cases() -> impl Iterator<Item = &'static Case> {
-    LOOKUPS.iter().chain(SUMMARIES).chain(SAMPLES)
-}
-
-#[test]
-fn every_route_that_reads_has_a_kind() {
-    let rows = include_str!("../../../../docs/reference/endpoints.md").lines();
-    let rows = rows.filter(|row| row.contains("` | query |") && !row.starts_with("| gRPC"));
-    let mut routes = BTreeSet::from_iter(rows.filter_map(|row| row.split('`').nth(1)));
-    let of_series = OF_SERIES
-        .split_whitespace()
-        .map(|name| format!("/prometheus/api/v1/{name}"));
-    let others = [SCANS, WITHOUT_EVENTS]
-        .into_iter()
-        .flat_map(str::split_whitespace);
-    for route in of_series.chain(others.map(str::to_owned)) {
-        assert!(routes.remove(route.as_str()), "{route} is not served");
-    }
-    for (request, _) in cases() {
-        let path = Vec::from_iter(request.split(['?', ' ']).next().unwrap().split('/'));
-        routes.retain(|route| {
+/// The cases of each route whose cost is declared to follow its answer. A summary is also read in an environment.
+fn cases(openapi: &Value) -> Vec<(String, &'static str)> {
+    let mut all = Vec::new();
+    for route in
+        routes::reading().filter(|route| ["lookup", "summary", "sample"].contains(&route.cost))
+    {
+        let Route {
+            path,
+            cost,
+            environment,
+            ..
+        } = route;
+        let is_own = |(request, _): &&Case| {
+            let parts =
+                Vec::from_iter(request.split(['?', ' ']).next().expect("a path").split('/'));
             let is_same = |(own, part): (&str, &&str)| own == *part || own.starts_with('{');
-            route.split('/').count() != path.len() || !route.split('/').zip(&path).all(is_same)
-        });
+            path.split('/').count() == parts.len() && path.split('/').zip(&parts).all(is_same)
+        };
+        let listed = LOOKUPS
+            .iter()
+            .chain(SUMMARIES)
+            .chain(SAMPLES)
+            .filter(is_own);
+        let mut own =
+            Vec::from_iter(listed.map(|(request, expected)| ((*request).to_owned(), *expected)));
+        if own.is_empty() {
+            own.push((
+                route
+                    .example(openapi, "$day")
+                    .unwrap_or_else(|| panic!("{path} needs a case")),
+                "{",
+            ));
+        }
+        if let Some(name) = environment.filter(|_| cost == "summary") {
+            let (request, expected) = own
+                .iter()
+                .rfind(|(request, _)| !request.contains("actor_id"))
+                .expect("a case");
+            let request = match name {
+                "q" if request.contains("&q=") => request.replace("&q=", "&q=env:live+"),
+                "q" => format!("{request}&q=env:live"),
+                _ => format!("{request}&{name}=live"),
+            };
+            own.push((request, expected));
+        }
+        all.append(&mut own);
     }
-    assert!(routes.is_empty(), "{routes:?} need a kind in this file");
+    all
 }
 
 fn events(visit: &Visit) -> Vec<Value> {
@@ -127,6 +135,9 @@ fn events(visit: &Visit) -> Vec<Value> {
     for span in all.iter_mut().filter(|span| span["error_type"].is_string()) {
         (span["outcome"], span["error_message"]) = (json!("error"), json!("failed"));
     }
+    for event in &mut all {
+        event["resource_ns"] = json!("live");
+    }
     all
 }
 
@@ -139,7 +150,7 @@ async fn decoded(mut shop: Shop, hours: Range<i64>) -> (Shop, Vec<f64>) {
         shop.server
             .metric("watershed_views_prepared_timestamp_seconds")
     };
-    // This work pauses most of the time, so it may take as long as the test.
+    shop.run(&["lake", "maintain"]);
     let mut pace = tokio::time::interval(Duration::from_millis(500));
     while prepared_s() <= settled_s {
         pace.tick().await;
@@ -152,8 +163,8 @@ async fn decoded(mut shop: Shop, hours: Range<i64>) -> (Shop, Vec<f64>) {
         .find(|visit| visit.number == KNOWN)
         .expect("a visit");
     let (mut rows, mut fingerprint) = (Vec::new(), String::new());
-    for (request, expected) in cases() {
-        let [request, expected] = [request, expected].map(|text| {
+    for (request, expected) in cases(&shop.json("/openapi.json")) {
+        let [request, expected] = [&request, expected].map(|text| {
             text.replace("$trace", &known.trace)
                 .replace("$fingerprint", &fingerprint)
         });
@@ -175,11 +186,15 @@ async fn decoded(mut shop: Shop, hours: Range<i64>) -> (Shop, Vec<f64>) {
 async fn ten_times_the_events_decode_at_most_twice_the_rows() {
     let (shop, few) = decoded(Shop::new(SLICE_ROWS, PREPARING), 0..2).await;
     let (shop, many) = decoded(shop.restart(PREPARING), 2..20).await;
-    let mut grown = Vec::<&str>::new();
-    for (((request, _), few), many) in cases().zip(few).zip(many) {
+    let mut grown = Vec::new();
+    for (((request, _), few), many) in cases(&shop.json("/openapi.json"))
+        .into_iter()
+        .zip(few)
+        .zip(many)
+    {
         println!("{few:6} {many:6} {request:.100}");
         // A Bloom filter may let a slice pass by chance.
-        grown.extend((many > 2.0 * few.max(SLICE_ROWS as f64)).then_some(*request));
+        grown.extend((many > 2.0 * few.max(SLICE_ROWS as f64)).then_some(request));
     }
     assert!(grown.is_empty(), "{grown:#?}");
     let rows = || shop.server.metric("watershed_query_rows_decoded_total");

@@ -101,9 +101,9 @@ fn check_samples(shop: &Shop) {
     }
     for (to, calls, tolerance) in [
         ("api", visits, 0.15),
-        ("postgresql", visits, 0.15),
-        ("soon", jobs, 0.4),
-        ("late", jobs, 0.4),
+        ("postgresql", visits, 0.0),
+        ("soon", jobs, 0.25),
+        ("late", jobs, 0.25),
     ] {
         assert_near(&entry(&map["edges"], "to", to)["calls"], calls, tolerance);
     }
@@ -279,4 +279,42 @@ async fn outliers_of_the_whole_day_are_estimated_only_on_request() {
     let exact = shop.json(slow);
     assert_eq!(exact["total"], 19_800);
     assert_eq!(exact["is_estimate"], false);
+}
+
+#[tokio::test]
+async fn new_patterns_are_exact_beside_a_storm() {
+    let shop = Shop::new(256, &[FLUSHING]);
+    let (visits, mut all) = (shop.visits(0..8), Vec::new());
+    let name = |at: usize| {
+        "ant bee cat dog eel fox gnu hen ibis jay kiwi lark mole newt owl pig quail rat seal toad"
+            .split(' ')
+            .nth(at)
+            .unwrap()
+    };
+    for (at, visit) in visits.iter().enumerate() {
+        let mut add = |count: usize, level: &str, text: String| {
+            let line = json!({ "log_level": level, "log_message": text, "trace_id": null });
+            all.extend(vec![visit.event("log", "log", line); count]);
+        };
+        let (is_recent, own) = (at < visits.len() / 2, name(at % 1_200 / 60));
+        add(2, "info", format!("served request {at}"));
+        add(
+            6 * usize::from(is_recent),
+            "error",
+            format!("connection {at} was refused"),
+        );
+        match at % 60 {
+            7 => add(40, "info", format!("{own} job copied {own}s")),
+            19 if is_recent => add(20, "warn", format!("{own}s lag behind their {own} by far")),
+            31 if is_recent => add(3, "fatal", format!("{own}'s {own}house burns")),
+            _ => {}
+        }
+    }
+    shop.store_settled(all).await;
+    let from = time(visits[visits.len() / 2 - 1].at_s);
+    let found = shop.json(&format!("/v1/logs/patterns?from={from}&to=$to&sample=true"));
+    let patterns = found["patterns"].as_array().unwrap();
+    let new = Vec::from_iter(patterns.iter().filter(|one| one["is_new"] == true));
+    assert_eq!((patterns.len(), new.len()), (62, 41), "{found}");
+    assert!(new.iter().all(|one| one["level"] != "info"));
 }

@@ -10,6 +10,7 @@ use watershed_schema::proto::{
 use watershed_service::{Refusal, RuleFile, Silence};
 
 use super::objects::{self, Kind, Stored};
+use crate::endpoint::{EDIT, NO_EVENTS, SCAN};
 use crate::http::answer::Json;
 use crate::http::openapi::{Route, get, post, tagged};
 use crate::http::typed::{ApiError, Document, InQuery, JsonBody};
@@ -21,32 +22,47 @@ const EXAMPLE: &str = r#"{"groups": [{"name": "checkout", "interval": "1m", "rul
 
 pub(super) fn routes() -> Vec<Route> {
     let routes = [
-        get("/v1/rules", list).named("listRules", "List the groups of rules with their alerts"),
-        post("/v1/rules", apply)
+        get("/v1/rules", NO_EVENTS, list)
+            .named("listRules", "List the groups of rules with their alerts"),
+        post("/v1/rules", EDIT.audited("rules.applied"), apply)
             .named("applyRules", "Create or replace groups of rules")
             .about("Nothing is stored unless the whole file is valid (`docs/reference/alerts.md`).")
             .example_body(EXAMPLE),
-        post("/v1/rules/test", test)
+        post("/v1/rules/test", SCAN, test)
             .named("testRules", "Evaluate rules over the past")
             .about("Nothing is stored or sent. The default range is the past week.")
             .without(&["file"])
             .example_query("since=1h")
             .example_body(EXAMPLE),
-        post("/v1/rules/{name}/delete", objects::delete::<RuleFile>)
-            .named("deleteRuleGroup", "Delete a group of rules")
-            .about("Its alerts are resolved."),
-        post("/v1/alerts/dismiss", dismiss)
-            .named("dismissAlerts", "End alerts that have no data")
-            .about("Those with all of the labels end, and their destinations learn of that.")
-            .example_body(r#"{"labels": {"service_name": "checkout"}}"#),
-        get("/v1/silences", silences).named("listSilences", "List silences"),
-        post("/v1/silences/{name}", objects::put::<Silence>)
-            .named("putSilence", "Create or replace a silence")
-            .example_body(
-                r#"{"matchers": "{alertname=\"ManyErrors\"}", "ends_at_ms": 4000000000000}"#,
-            ),
-        post("/v1/silences/{name}/delete", objects::delete::<Silence>)
-            .named("deleteSilence", "Delete a silence"),
+        post(
+            "/v1/rules/{name}/delete",
+            EDIT.audited("object.deleted"),
+            objects::delete::<RuleFile>,
+        )
+        .named("deleteRuleGroup", "Delete a group of rules")
+        .about("Its alerts are resolved."),
+        post(
+            "/v1/alerts/dismiss",
+            EDIT.audited("alerts.dismissed"),
+            dismiss,
+        )
+        .named("dismissAlerts", "End alerts that have no data")
+        .about("Those with all of the labels end, and their destinations learn of that.")
+        .example_body(r#"{"labels": {"service_name": "checkout"}}"#),
+        get("/v1/silences", NO_EVENTS, silences).named("listSilences", "List silences"),
+        post(
+            "/v1/silences/{name}",
+            EDIT.audited("object.put"),
+            objects::put::<Silence>,
+        )
+        .named("putSilence", "Create or replace a silence")
+        .example_body(r#"{"matchers": "{alertname=\"ManyErrors\"}", "ends_at_ms": 4000000000000}"#),
+        post(
+            "/v1/silences/{name}/delete",
+            EDIT.audited("object.deleted"),
+            objects::delete::<Silence>,
+        )
+        .named("deleteSilence", "Delete a silence"),
     ];
     tagged("Alerts", routes)
 }

@@ -5,6 +5,7 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use watershed_sources::cdc::checkpoint::{Progress, Resumption, Source};
 
+use crate::endpoint::INGEST;
 use crate::http::answer::Json;
 use crate::http::openapi::{Route, get, post, tagged};
 use crate::http::typed::{ApiError, InQuery, JsonBody};
@@ -15,11 +16,11 @@ const EXAMPLE: &str = r#"{"source": {"cluster": "7", "database": "shop", "slot":
 
 pub(super) fn routes() -> Vec<Route> {
     let routes = [
-        post("/v1/cdc/checkpoint", store)
+        post("/v1/cdc/checkpoint", INGEST, store)
             .named("putCheckpoint", "Store the progress of a replication slot")
             .about("`watershed cdc postgres` uses it (`docs/reference/changes.md`).")
             .example_body(EXAMPLE),
-        get("/v1/cdc/checkpoint", read)
+        get("/v1/cdc/checkpoint", INGEST, read)
             .named("getCheckpoint", "Find where a replication slot resumes")
             .example_query("cluster=7&database=shop&slot=watershed"),
     ];

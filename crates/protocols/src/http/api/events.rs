@@ -7,6 +7,7 @@ use watershed_schema::sql::literal;
 use watershed_schema::{Column, Search};
 use watershed_service::{Caller, Refusal, Statement};
 
+use crate::endpoint::LOOKUP;
 use crate::http::openapi::{Route, get, tagged};
 use crate::http::typed::{ApiError, InPath, InQuery};
 use crate::http::{Authenticated, Context, sql};
@@ -16,11 +17,11 @@ const EXAMPLE: &str = "columns=timestamp,event_name,duration_ms";
 
 pub(super) fn routes() -> Vec<Route> {
     let routes = [
-        get("/v1/traces/{id}", trace)
+        get("/v1/traces/{id}", LOOKUP, trace)
             .named("getTrace", "Get all events of a trace")
             .about(ABOUT)
             .example_query(EXAMPLE),
-        get("/v1/sessions/{id}", session)
+        get("/v1/sessions/{id}", LOOKUP, session)
             .named("getSession", "Get all events of a session")
             .about(ABOUT)
             .example_query(EXAMPLE),

@@ -10,6 +10,7 @@ use watershed_service::{
     FacetsRequest, FacetsResponse, HistogramCell, HistogramKey, JsonPathsRequest, TimeRange,
 };
 
+use crate::endpoint::{SAMPLE, SUMMARY};
 use crate::http::answer::Json;
 use crate::http::openapi::{Route, get, post, tagged};
 use crate::http::typed::{ApiError, InQuery, JsonBody, Sorted, sorted};
@@ -17,14 +18,14 @@ use crate::http::{Authenticated, Context};
 
 pub(super) fn routes() -> Vec<Route> {
     let routes = [
-        get("/v1/fields", fields)
+        get("/v1/fields", SAMPLE, fields)
             .named("listFields", "List the columns, JSON paths and SQL functions")
             .example_query("since=1d"),
-        post("/v1/facets", facets)
+        post("/v1/facets", SUMMARY, facets)
             .named("countFacets", "Count the frequent values of fields")
             .about("One scan counts all fields and the histogram. Without a range, it covers all time.")
             .example_body(r#"{"fields": ["service_name"], "since": "15m", "bucket_ms": 60000}"#),
-        get("/v1/histogram", histogram)
+        get("/v1/histogram", SUMMARY.environment_in("q"), histogram)
             .named("countOverTime", "Count events over time, by level or by duration")
             .about("The default range is the last hour.")
             .example_query("q=is_log:true&by=level&bucket_ms=60000&since=1h"),

@@ -7,6 +7,7 @@ use watershed_service::{
     ErrorDetails, ErrorGroups, ErrorStatus, LogPatterns, Refusal, Selection, TimeRange,
 };
 
+use crate::endpoint::{EDIT, SUMMARY};
 use crate::http::answer::Json;
 use crate::http::openapi::{Route, get, post, tagged};
 use crate::http::typed::{ApiError, InPath, InQuery, JsonBody};
@@ -14,23 +15,23 @@ use crate::http::{Authenticated, Context};
 
 pub(super) fn routes() -> Vec<Route> {
     let routes = [
-        get("/v1/errors", errors)
+        get("/v1/errors", SUMMARY.environment_in("q"), errors)
             .named("listErrors", "List the groups of exceptions")
             .about("The default range is the last hour (`docs/reference/errors.md`).")
             .without(&["last", "sample"])
             .example_query("since=1d&persons=true"),
-        get("/v1/errors/{fingerprint}", error)
+        get("/v1/errors/{fingerprint}", SUMMARY.environment_in("q"), error)
             .named("getError", "Get a group of exceptions with its newest events")
             .about("The default range is the last hour. A group without an event in the range is not found, unless `last` is set.")
             .without(&["status", "persons", "sample"])
             .example_query("since=1d"),
-        post("/v1/errors/{fingerprint}/status", set_status)
+        post("/v1/errors/{fingerprint}/status", EDIT.audited("error.status_changed"), set_status)
             .named("setErrorStatus", "Resolve, ignore or reopen a group of exceptions")
             .example_body(r#"{"status": "resolved"}"#),
-        post("/v1/errors/{fingerprint}/merge", merge)
+        post("/v1/errors/{fingerprint}/merge", EDIT.audited("error.merged"), merge)
             .named("mergeError", "Merge a group of exceptions into another, or separate it again")
             .example_body(r#"{"into": "0123456789abcdef"}"#),
-        get("/v1/logs/patterns", log_patterns)
+        get("/v1/logs/patterns", SUMMARY.environment_in("q"), log_patterns)
             .named("listLogPatterns", "List the patterns of log messages")
             .about("The default range is the last hour (`docs/reference/logs.md`).")
             .without(&["status", "persons", "last"])

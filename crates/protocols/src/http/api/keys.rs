@@ -8,20 +8,21 @@ use watershed_schema::proto::{
     ApiKey, CreateKeyRequest, CreatedKey, ListKeysResponse, RevokeKeyRequest,
 };
 
+use crate::endpoint::KEY_ADMIN;
 use crate::http::Authenticated;
 use crate::http::openapi::{Route, get, post, tagged};
 use crate::http::typed::{ApiError, InPath, JsonBody, Sorted, sorted};
 
 pub(super) fn routes() -> Vec<Route> {
     let routes = [
-        get("/v1/keys", list)
+        get("/v1/keys", KEY_ADMIN, list)
             .named("listKeys", "List API keys")
             .about("The oldest first, including those that expired or were revoked recently."),
-        post("/v1/keys", create)
+        post("/v1/keys", KEY_ADMIN.audited("key.created"), create)
             .named("createKey", "Create an API key")
             .about("Only this response has the secret. A key cannot grant more than it has. The first key of an open node locks out all clients without one.")
             .example_body(r#"{"name": "checkout", "scopes": ["ingest"], "tenants": ["default"]}"#),
-        post("/v1/keys/{id}/revoke", revoke)
+        post("/v1/keys/{id}/revoke", KEY_ADMIN.audited("key.revoked"), revoke)
             .named("revokeKey", "Revoke an API key")
             .about("Its open streams end. Revoking it again changes nothing."),
     ];

@@ -18,6 +18,7 @@ use watershed_schema::proto::{
 };
 use watershed_service::{Caller, DashboardEntry, PanelResult, PanelsRequest, Refusal, Service};
 
+use crate::endpoint::{EDIT, NO_EVENTS, SCAN};
 use crate::http::answer::Json;
 use crate::http::openapi::{Route, get, post, tagged};
 use crate::http::typed::{
@@ -27,29 +28,29 @@ use crate::http::{Authenticated, Context, answer};
 
 pub(super) fn routes() -> Vec<Route> {
     let routes = [
-        post("/v1/panels", panels)
+        post("/v1/panels", SCAN, panels)
             .named("runPanels", "Run the queries of panels")
             .about("The response has a line for each panel as it finishes. The default range is the last hour (`docs/reference/dashboards.md`).")
             .example_body(r#"{"since": "1h", "panels": [
                 {"query": {"search": "level:error", "by": "service_name"}},
                 {"query": {"sql": "SELECT service_name, count(*) AS n FROM events GROUP BY 1"}, "display": "table"}
             ]}"#),
-        get("/v1/dashboards", dashboards).named("listDashboards", "List dashboards"),
-        post("/v1/dashboards/{name}", put::<Dashboard>)
+        get("/v1/dashboards", NO_EVENTS, dashboards).named("listDashboards", "List dashboards"),
+        post("/v1/dashboards/{name}", EDIT.audited("object.put"), put::<Dashboard>)
             .named("putDashboard", "Create or replace a dashboard")
             .example_body(r#"{"title": "Checkout", "range": "6h", "panels": [
                 {"title": "Errors", "query": {"search": "level:>=error"}, "display": "bars"}
             ]}"#),
-        get("/v1/dashboards/{name}", dashboard)
+        get("/v1/dashboards/{name}", NO_EVENTS, dashboard)
             .named("getDashboard", "Get a dashboard")
             .about("A ready-made one has the version 0."),
-        post("/v1/dashboards/{name}/delete", delete::<Dashboard>)
+        post("/v1/dashboards/{name}/delete", EDIT.audited("object.deleted"), delete::<Dashboard>)
             .named("deleteDashboard", "Delete a dashboard"),
-        get("/v1/searches", searches).named("listSavedSearches", "List saved searches"),
-        post("/v1/searches/{name}", put::<SavedSearch>)
+        get("/v1/searches", NO_EVENTS, searches).named("listSavedSearches", "List saved searches"),
+        post("/v1/searches/{name}", EDIT.audited("object.put"), put::<SavedSearch>)
             .named("putSavedSearch", "Create or replace a saved search")
             .example_body(r#"{"search": "service_name:checkout level:>=warn"}"#),
-        post("/v1/searches/{name}/delete", delete::<SavedSearch>)
+        post("/v1/searches/{name}/delete", EDIT.audited("object.deleted"), delete::<SavedSearch>)
             .named("deleteSavedSearch", "Delete a saved search"),
     ];
     tagged("Dashboards", routes)

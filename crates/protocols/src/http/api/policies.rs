@@ -11,6 +11,7 @@ use watershed_schema::proto::{
 };
 use watershed_service::Refusal;
 
+use crate::endpoint::{ADMIN, CATALOG, NO_EVENTS, SAMPLE, SCAN};
 use crate::http::answer::Json;
 use crate::http::openapi::{Route, get, post, tagged};
 use crate::http::typed::{ApiError, Document, InQuery};
@@ -21,33 +22,34 @@ const EXAMPLE: &str =
 
 pub(super) fn routes() -> Vec<Route> {
     let routes = [
-        get("/v1/usage", usage)
+        get("/v1/usage", SCAN, usage)
             .named("getUsage", "Count received, dropped and stored events")
             .example_query("by=type,service"),
-        get("/v1/usage/largest", largest)
+        get("/v1/usage/largest", SAMPLE, largest)
             .named(
                 "getLargest",
                 "List the largest attributes, log patterns and metrics",
             )
             .about("They are estimated for the last 24 hours (`docs/reference/usage.md`)."),
-        get("/v1/tenants", tenants).named(
+        get("/v1/tenants", CATALOG, tenants).named(
             "listTenants",
             "List the tenants with data that the key may query",
         ),
-        get("/v1/policies", list)
+        get("/v1/policies", NO_EVENTS, list)
             .named("listPolicies", "List the defaults and the stored policies"),
-        post("/v1/policy/preview", preview)
+        post("/v1/policy/preview", SCAN, preview)
             .named("previewPolicy", "Show what a policy would drop and delete")
             .about("Nothing is stored.")
             .example_body(EXAMPLE),
-        post("/v1/policy", apply)
+        post("/v1/policy", ADMIN.audited("policy.applied"), apply)
             .named("applyPolicy", "Create or replace the tenant's policy")
             .about("All nodes obey it within seconds (`docs/reference/policies.md`).")
             .example_body(EXAMPLE),
-        get("/v1/policy", read)
+        get("/v1/policy", NO_EVENTS, read)
             .named("getPolicy", "Get the tenant's policy")
             .about("If it has none, the result is empty and has the version 0."),
-        post("/v1/policy/delete", delete).named("deletePolicy", "Delete the tenant's policy"),
+        post("/v1/policy/delete", ADMIN.audited("policy.deleted"), delete)
+            .named("deletePolicy", "Delete the tenant's policy"),
     ];
     tagged("Usage and policies", routes)
 }

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use watershed_service::{Outliers, Persons, PersonsWanted, SessionSummary, TimeRange, WebVitals};
 
+use crate::endpoint::{LOOKUP, SAMPLE, SUMMARY};
 use crate::http::answer::Json;
 use crate::http::openapi::{Route, get, post, tagged};
 use crate::http::typed::{ApiError, Capped, InQuery, JsonBody, Typed};
@@ -13,19 +14,19 @@ use crate::http::{Authenticated, Context};
 
 pub(super) fn routes() -> Vec<Route> {
     let routes = [
-        get("/v1/outliers", outliers)
+        get("/v1/outliers", SAMPLE.environment_in("q"), outliers)
             .named("findOutliers", "Find the fields that set some events apart")
             .about("The default range is the last hour (`docs/reference/traces.md`).")
             .example_query("q=is_request:true&selection=duration_ms:>1s"),
-        get("/v1/web-vitals", web_vitals)
+        get("/v1/web-vitals", SUMMARY.environment_in("q"), web_vitals)
             .named("getWebVitals", "Get the 75th percentile of each web vital")
             .about("The default range is the last hour (`docs/reference/browser.md`).")
             .example_query("since=1d&by=http_route"),
-        get("/v1/persons", persons)
+        get("/v1/persons", LOOKUP.environment_in("q"), persons)
             .named("listPersons", "List the most recently seen persons")
             .about("The default range is the last hour (`docs/reference/persons.md`).")
             .example_query("since=14d"),
-        post("/v1/search/sessions", sessions)
+        post("/v1/search/sessions", LOOKUP, sessions)
             .named("searchSessions", "List the 100 most recently active sessions")
             .about("Each term of the search may be met by another event of a session. The default range is the last hour.")
             .example_body(r#"{"q": "event_type:page is_error:true", "since": "1d"}"#),

@@ -6,13 +6,14 @@ use serde::Deserialize;
 use watershed_schema::Search;
 use watershed_service::{Refusal, Statement, TimeRange, Unmatched};
 
+use crate::endpoint::{LOOKUP, SCAN};
 use crate::http::answer::Json;
 use crate::http::openapi::{Route, get, tagged};
 use crate::http::typed::{ApiError, InQuery};
 use crate::http::{Authenticated, Context, sql};
 
 pub(super) fn routes() -> Vec<Route> {
-    let route = get("/v1/search", search)
+    let route = get("/v1/search", LOOKUP, search)
         .named("searchEvents", "Search events")
         .about(
             "A page of the matching events, the newest first. Without a range, it covers all time.",
@@ -20,7 +21,7 @@ pub(super) fn routes() -> Vec<Route> {
         .example_query(
             "q=level:error&since=1h&columns=timestamp,service_name,log_message&limit=20",
         );
-    let unmatched = get("/v1/search/unmatched", unmatched)
+    let unmatched = get("/v1/search/unmatched", SCAN, unmatched)
         .named("explainEmptySearch", "Tell why a search finds nothing")
         .about("The default range is the last hour. After three seconds, it returns what it knows.")
         .example_query("q=service:chekout&within=is_log:true&since=1h");

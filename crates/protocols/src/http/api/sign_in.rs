@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use watershed_access::Callback;
 use watershed_schema::proto::CreatedKey;
 
+use crate::endpoint::{ANY_KEY, PUBLIC};
 use crate::http::answer::Json;
 use crate::http::openapi::{Part, Route, get, post, tagged};
 use crate::http::typed::{ApiError, JsonBody, Sorted, sorted};
@@ -18,14 +19,14 @@ use crate::http::{Authenticated, Context};
 
 pub(super) fn routes() -> Vec<Route> {
     let routes = [
-        get("/v1/sign-in", offer).named("getSignIn", "Find out whether people can sign in"),
-        post("/v1/sign-in/start", start)
+        get("/v1/sign-in", PUBLIC, offer).named("getSignIn", "Find out whether people can sign in"),
+        post("/v1/sign-in/start", PUBLIC, start)
             .named("startSignIn", "Get the provider's address for a sign-in")
             .example_body(r#"{"redirect_url": "https://watershed.example/console/sign-in"}"#),
-        post("/v1/sign-in/finish", finish)
+        post("/v1/sign-in/finish", PUBLIC, finish)
             .named("finishSignIn", "Exchange the provider's code for a key")
             .example_body(r#"{"redirect_url": "https://watershed.example/console/sign-in", "secret": "s", "code": "c", "state": "t"}"#),
-        post("/v1/sign-out", sign_out).named("signOut", "Revoke the request's key if a sign-in has made it"),
+        post("/v1/sign-out", ANY_KEY.audited("signed_out"), sign_out).named("signOut", "Revoke the request's key if a sign-in has made it"),
     ];
     tagged("Sign-in", routes)
 }

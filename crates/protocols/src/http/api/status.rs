@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use watershed_schema::proto::{self, ReplayDeadLettersResponse};
 use watershed_service::Refusal;
 
+use crate::endpoint::{CLUSTER_ADMIN, NO_EVENTS};
 use crate::http::openapi::{Route, get, post, tagged};
 use crate::http::typed::{ApiError, JsonBody, Sorted, sorted};
 use crate::http::{Authenticated, Context};
@@ -14,16 +15,22 @@ const SNAPSHOTS_MAX: usize = 20;
 
 pub(super) fn routes() -> Vec<Route> {
     let routes = [
-        get("/v1/status", status).named("getStatus", "Get the state of this node"),
-        get("/v1/cluster", cluster).named("getCluster", "Get the state of the cluster"),
-        get("/v1/lake", lake).named("getLake", "Get the newest snapshots of the lake"),
-        get("/v1/dead-letters", dead_letters).named(
+        get("/v1/status", NO_EVENTS, status).named("getStatus", "Get the state of this node"),
+        get("/v1/cluster", CLUSTER_ADMIN, cluster)
+            .named("getCluster", "Get the state of the cluster"),
+        get("/v1/lake", CLUSTER_ADMIN, lake)
+            .named("getLake", "Get the newest snapshots of the lake"),
+        get("/v1/dead-letters", CLUSTER_ADMIN, dead_letters).named(
             "listDeadLetters",
             "List the events that the lake has refused",
         ),
-        post("/v1/dead-letters/replay", replay)
-            .named("replayDeadLetters", "Write dead letters to the lake again")
-            .example_body(r#"{"names": []}"#),
+        post(
+            "/v1/dead-letters/replay",
+            CLUSTER_ADMIN.audited("dead_letters.replayed"),
+            replay,
+        )
+        .named("replayDeadLetters", "Write dead letters to the lake again")
+        .example_body(r#"{"names": []}"#),
     ];
     tagged("Node", routes)
 }

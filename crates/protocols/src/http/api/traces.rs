@@ -1,15 +1,16 @@
-//! Service figures, the service map, the trace list and the trace tree (`docs/reference/traces.md`).
+//! Service figures, outgoing calls, the service map, the trace list and the trace tree (`docs/reference/traces.md`).
 
 use axum::extract::State;
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use watershed_service::{
-    Joins, Refusal, ServiceHealth, ServiceMap, ServiceReport, SpanScope, TRACES_MAX, TimeRange,
-    TraceSort, TraceSummary, TraceTree,
+    Joins, OutgoingCalls, Refusal, ServiceHealth, ServiceMap, ServiceReport, SpanScope, TRACES_MAX,
+    TimeRange, TraceSort, TraceSummary, TraceTree,
 };
 
 use super::events::{self, Trace};
+use crate::endpoint::{LOOKUP, SAMPLE, SCAN, SUMMARY};
 use crate::http::answer::{self, Json};
 use crate::http::openapi::{Route, get, tagged};
 use crate::http::typed::{ApiError, Capped, InPath, InQuery, Typed};
@@ -20,29 +21,34 @@ const TREE_COLUMNS: &str =
 
 pub(super) fn routes() -> Vec<Route> {
     let routes = [
-        get("/v1/services", services)
+        get("/v1/services", SUMMARY.environment_in("environment"), services)
             .named("listServices", "Get the rate, errors and latency of services")
             .about("With `service`, the groups are its operations. The default range is the last hour (`docs/reference/traces.md`).")
-            .without(&["sort", "limit", "whole"])
+            .without(&["sort", "limit", "whole", "exact"])
             .example_query("since=1h"),
-        get("/v1/services/health", health)
+        get("/v1/services/health", SCAN.environment_in("environment"), health)
             .named("getServiceHealth", "Get the services that fail or are silent")
             .about("As for rules, late events count at their arrival (`docs/reference/console.md#overview`).")
             .example_query("environment=production"),
-        get("/v1/services/map", map)
+        get("/v1/services/map", SAMPLE.environment_in("environment"), map)
             .named("getServiceMap", "Get the calls between services")
             .about("Both ends of a call must match the filters. The default range is the last hour.")
             .without(&["sort", "limit", "whole"])
             .example_query("since=1h"),
-        get("/v1/joins", joins)
+        get("/v1/services/calls", SUMMARY.environment_in("environment"), calls)
+            .named("listOutgoingCalls", "List the statements and the hosts that services call")
+            .about("The default range is the last hour (`docs/reference/traces.md`).")
+            .example_query("since=1h"),
+        get("/v1/joins", SCAN, joins)
             .named("getJoins", "Get the kinds of events that are joined to requests and people")
             .about("It examines the newest 200 events of each kind in one hour (`docs/reference/console.md#add-data`).")
             .example_query("to=2026-01-01T12:00:00Z"),
-        get("/v1/search/traces", list)
+        get("/v1/search/traces", LOOKUP.environment_in("environment"), list)
             .named("searchTraces", "List the newest or slowest traces")
             .about("A trace is listed if one of its spans matches, or with `whole` its events together. The default range is the last hour.")
+            .without(&["exact"])
             .example_query("q=outcome:error&sort=slowest&limit=10"),
-        get("/v1/traces/{id}/tree", tree)
+        get("/v1/traces/{id}/tree", LOOKUP, tree)
             .named("getTraceTree", "Get a trace as a tree")
             .about("An unknown trace has no rows. One with more than 500 000 events is refused."),
     ];
@@ -71,6 +77,25 @@ struct Options {
     limit: Option<u32>,
     /// With `true`, each term of the search may be met by another event of the trace.
     whole: Option<bool>,
+    /// With `true`, the map counts all spans, however many they are.
+    exact: Option<bool>,
+}
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+struct CallOptions {
+    since: String,
+    from: String,
+    to: String,
+    timezone: String,
+    /// Only the calls of this service.
+    service: String,
+    /// Only the calls of this `service.namespace`.
+    namespace: String,
+    /// Only the calls of this deployment environment.
+    environment: String,
+    /// Only the statements for this `db_system`, such as `postgresql`.
+    database: String,
 }
 
 #[derive(Default, Deserialize, JsonSchema)]
@@ -105,6 +130,11 @@ impl Options {
         if self.whole.is_some() {
             return Err(Refusal::Invalid(
                 "whole applies only to GET /v1/search/traces".to_owned(),
+            ));
+        }
+        if self.exact.is_some() {
+            return Err(Refusal::Invalid(
+                "exact applies only to GET /v1/services/map".to_owned(),
             ));
         }
         let mut scope =
@@ -145,12 +175,39 @@ async fn joins(
     Ok(Typed::encoded(service.joins(&caller, scope.to_us).await?))
 }
 
+async fn calls(
+    State(Context { service, .. }): State<Context>,
+    InQuery(options): InQuery<CallOptions>,
+    caller: Authenticated,
+) -> Result<Typed<Json<OutgoingCalls>>, ApiError> {
+    let range = TimeRange::of(
+        &options.since,
+        &options.from,
+        &options.to,
+        &options.timezone,
+    )?;
+    let scope = SpanScope {
+        service: options.service,
+        namespace: options.namespace,
+        environment: options.environment,
+        ..range.spans()?
+    };
+    Ok(Typed::encoded(
+        service
+            .outgoing_calls(&caller, scope, options.database)
+            .await?,
+    ))
+}
+
 async fn map(
     State(Context { service, .. }): State<Context>,
-    InQuery(options): InQuery<Options>,
+    InQuery(mut options): InQuery<Options>,
     caller: Authenticated,
 ) -> Result<Typed<Json<ServiceMap>>, ApiError> {
-    let json = service.service_map(&caller, options.scope()?, false).await?;
+    let is_exact = options.exact.take() == Some(true);
+    let json = service
+        .service_map(&caller, options.scope()?, is_exact)
+        .await?;
     Ok(Typed::encoded(json))
 }
 

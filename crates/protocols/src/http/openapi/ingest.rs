@@ -10,6 +10,7 @@ use watershed_sources::registry::{self, Source};
 
 use super::route::Operation;
 use super::{Draft, Part as _};
+use crate::endpoint::INGEST;
 use crate::headers::IDEMPOTENCY_KEY_BYTES_MAX;
 use crate::http::answer;
 use crate::http::answer::Json;
@@ -93,7 +94,7 @@ pub(super) fn operations() -> impl Iterator<Item = Operation> {
         let source =
             registry::by_name(format.source).expect("invariant: the names of sources stay");
         let parts = Box::new(move |draft: &mut Draft<'_>| format.describe(source, draft));
-        let mut operation = Operation::new("POST", source.endpoints[0].path, parts);
+        let mut operation = Operation::new(INGEST.at("POST", source.endpoints[0].path), parts);
         (operation.tag, operation.about) = ("Ingest", ABOUT);
         (operation.id, operation.summary) = (format.id, format.summary);
         operation.example_body = source.example;

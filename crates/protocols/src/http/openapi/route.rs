@@ -5,6 +5,7 @@ use axum::routing::{self, MethodRouter};
 use serde_json::json;
 
 use super::{Draft, Part};
+use crate::endpoint::Endpoint;
 use crate::http::Context;
 
 /// A route of our own API.
@@ -15,8 +16,7 @@ pub(in crate::http) struct Route {
 
 /// The description of a route.
 pub(in crate::http) struct Operation {
-    pub(super) method: &'static str,
-    pub(in crate::http) path: &'static str,
+    pub(in crate::http) endpoint: Endpoint,
     pub(super) tag: &'static str,
     pub(super) id: &'static str,
     pub(super) summary: &'static str,
@@ -54,23 +54,37 @@ described!(A B C);
 described!(A B C D);
 described!(A B C D E);
 
-pub(in crate::http) fn get<H, T: 'static, A: 'static>(path: &'static str, handler: H) -> Route
+pub(in crate::http) fn get<H, T: 'static, A: 'static>(
+    path: &'static str,
+    rule: Endpoint,
+    handler: H,
+) -> Route
 where
     H: Handler<T, Context> + Described<A>,
 {
     Route {
         handler: routing::get(handler),
-        operation: Operation::new("GET", path, Box::new(H::describe as fn(&mut Draft<'_>))),
+        operation: Operation::new(
+            rule.at("GET", path),
+            Box::new(H::describe as fn(&mut Draft<'_>)),
+        ),
     }
 }
 
-pub(in crate::http) fn post<H, T: 'static, A: 'static>(path: &'static str, handler: H) -> Route
+pub(in crate::http) fn post<H, T: 'static, A: 'static>(
+    path: &'static str,
+    rule: Endpoint,
+    handler: H,
+) -> Route
 where
     H: Handler<T, Context> + Described<A>,
 {
     Route {
         handler: routing::post(handler),
-        operation: Operation::new("POST", path, Box::new(H::describe as fn(&mut Draft<'_>))),
+        operation: Operation::new(
+            rule.at("POST", path),
+            Box::new(H::describe as fn(&mut Draft<'_>)),
+        ),
     }
 }
 
@@ -114,14 +128,9 @@ impl Route {
 }
 
 impl Operation {
-    pub(super) fn new(
-        method: &'static str,
-        path: &'static str,
-        parts: Box<dyn Fn(&mut Draft<'_>)>,
-    ) -> Self {
+    pub(super) fn new(endpoint: Endpoint, parts: Box<dyn Fn(&mut Draft<'_>)>) -> Self {
         Self {
-            method,
-            path,
+            endpoint,
             tag: "",
             id: "",
             summary: "",
