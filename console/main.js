@@ -31,7 +31,7 @@ async function route() {
   menu.ariaExpanded = "false";
   menu.lastChild?.replaceWith(tabs.get(name)?.tab.textContent ?? "");
   showContext(tabs.get(name)?.tab);
-  const key = JSON.stringify([name, param("id"), param("tab"), param("tenant"), param("environment")]);
+  const key = JSON.stringify([name, ...["id", "db", "tab", "tenant", "environment"].map((one) => param(one))]);
   if (key === shown.key) return shown.update();
   shown.lifetime.abort();
   // At once, so that no part of the old view reacts to the new URL.

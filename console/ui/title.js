@@ -11,7 +11,7 @@ function summarize(event) {
   switch (event.event_type) {
     case "trace":
       if (name === method) return [name, path];
-      return statement?.startsWith(name) ? [statement] : [name];
+      return statement?.startsWith(name) ? [withoutColumns(statement)] : [name];
     case "page":
       return path ? [path, event.page_title && `· ${event.page_title}`] : [name];
     case "snippet":
@@ -28,6 +28,9 @@ function summarize(event) {
       return [name];
   }
 }
+
+/** A long list of columns would hide the table. @param {string} statement */
+const withoutColumns = (statement) => statement.replace(/^(SELECT)\s(?:(?!\sFROM\s).){41,}\s(FROM\s)/is, "$1 … $2");
 
 /** OpenTelemetry's units `1` and `{thing}` mean a plain number. @param {Row} event */
 const unitOf = ({ metric_value, metric_unit }) =>

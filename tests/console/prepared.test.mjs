@@ -28,6 +28,7 @@ const events = (count) =>
     const error = n % (count / 20) === 0 && { error_type: "LockError", error_message: `row ${n} is locked` };
     return [
       { ...common, ...error, event_type: "trace", event_name: `GET /${n % 5}`, duration_ms: 1 + (n % 90) },
+      { ...common, event_type: "trace", event_name: "SELECT", db_system: "postgresql", duration_ms: n % 7 },
       { ...common, ...error, event_type: "log", event_name: "line", log_level: "info", log_message: `read ${n}` },
       { ...common, event_type: "page", event_name: "Home" },
       { ...common, event_type: "vital", event_name: "LCP", vital_name: "LCP", vital_value: n },
@@ -92,7 +93,8 @@ page.on("request", (request) => {
   const { pathname, search } = new URL(request.url());
   const body = request.postDataJSON() ?? undefined;
   const isReport =
-    /^\/v1\/(facets|histogram|services|errors|web-vitals)$/.test(pathname) && !search.includes("persons=true");
+    /^\/v1\/(facets|histogram|services|services\/calls|errors|web-vitals)$/.test(pathname) &&
+    !search.includes("persons=true");
   if (isReport || /count\(\*\)/.test(body?.sql)) sent.push({ path: pathname + search, body });
 });
 
@@ -114,12 +116,12 @@ const ofCut = await requestsOf({ from: iso(START + 0.37 * HOUR), to: iso(START +
 await visit(page, plain, "services", { last: "1d", id: "service-1", environment: "test" });
 await visit(page, plain, "vitals", { last: "1d" });
 ofDay.push(...sent.splice(0));
-// Errors has no summary for an environment.
-const ofEnvironment = (await requestsOf({ last: "1d", environment: "test" })).filter(
-  ({ path }) => !/errors/.test(path),
-);
+const ofEnvironment = await requestsOf({ last: "1d", environment: "test" });
 await visit(page, plain, "vitals", { last: "1d", environment: "test" });
+await visit(page, plain, "services", { last: "1d", db: "postgresql", environment: "test" });
+for (const name of ["services", "web-vitals"]) await visit(page, plain, "dashboards", { name, last: "1d" });
 ofEnvironment.push(...sent.splice(0));
+assert.match(JSON.stringify(ofEnvironment), /errors\?.*database=postgresql.*"fields":\["http_route"\]/);
 assert.match(JSON.stringify(ofDay), /service=service-1.*http_route/);
 await close();
 

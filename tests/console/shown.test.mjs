@@ -267,6 +267,10 @@ test("an empty result names the term that matches nothing, and one that matches"
 
   const { stderr } = await run(["search", "service:chekout", "--endpoint", server.grpc]);
   assert.match(stderr, /no event matches service:chekout, but some match service:checkout/);
+  const params = { name: "search", arguments: { query: "service:chekout" } };
+  const call = { jsonrpc: "2.0", id: 1, method: "tools/call", params };
+  const note = await server.request("/mcp", call, { accept: "application/json, text/event-stream" });
+  assert.match(await note.text(), /service:chekout.*service:checkout/);
   await visit(page, server, "logs", { q: "level:error service:chekout" });
   assert.equal(
     await page.locator(".empty .reason").textContent(),

@@ -215,6 +215,11 @@ mod long {
     }
 
     #[test]
+    fn drills_queries() {
+        run("drills-queries");
+    }
+
+    #[test]
     fn bugs_engines() {
         run("bugs-engines");
     }

@@ -9,6 +9,11 @@ import { currentValues, variableControl } from "./variables.js";
 
 const INTERVALS = ["5s", "10s", "30s", "1m", "5m", "15m"];
 const REFRESH_MS_MIN = 5000;
+const VITALS = "event_type:vital";
+
+/** @param {import("./model.js").Panel} panel */
+const isOfVitals = ({ query }) =>
+  /^(lcp|inp|cls|fcp|ttfb)$/.test(query.measure ?? "") || query.search?.startsWith(VITALS);
 
 export class Controls {
   time = h("div", "row");
@@ -25,15 +30,17 @@ export class Controls {
     this.#refresh.onchange = () => setParams({ refresh: this.#refresh.value });
   }
 
-  /** Applies the URL, with these defaults. @param {Pick<import("./model.js").Dashboard, "range" | "refresh" | "variables">} defaults @returns {import("./board.js").Source} */
-  update({ range, refresh = "off", variables = [] }) {
+  /** Applies the URL, with these defaults. @param {Partial<import("./model.js").Dashboard>} defaults @returns {import("./board.js").Source} */
+  update({ range, refresh = "off", variables = [], panels = [] }) {
     const last = lastOf(range);
-    const key = JSON.stringify([last, variables]);
+    // A dashboard of web vitals offers pages, and not the routes of servers.
+    const search = panels.length > 0 && panels.every(isOfVitals) ? VITALS : "";
+    const key = JSON.stringify([last, variables, search]);
     if (key !== this.#built.key) {
       this.#built.lifetime.abort();
       this.#built = { key, lifetime: new AbortController() };
       const signal = AbortSignal.any([this.#signal, this.#built.lifetime.signal]);
-      this.#controls = variables.map((variable) => variableControl(variable, signal));
+      this.#controls = variables.map((variable) => variableControl(variable, search, signal));
       place(this.time, [...rangePicker(signal, last), this.#refresh]);
       this.variables.replaceChildren(...this.#controls.map(({ element }) => element));
     }

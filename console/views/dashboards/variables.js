@@ -3,7 +3,7 @@ import { facets, quote } from "../../lib/api.js";
 import { term } from "../../lib/conditions.js";
 import { h } from "../../lib/dom.js";
 import { labelValues } from "../../lib/prometheus.js";
-import { filters, parse } from "../../lib/search.js";
+import { filters, parse, searchSql } from "../../lib/search.js";
 import { bounds, currentRange, rangeKey } from "../../lib/time.js";
 import { param, params, refreshes, setParams } from "../../lib/url.js";
 import { muted } from "../../ui/parts.js";
@@ -35,8 +35,8 @@ export const valueParams = (values) => ({
   all: Object.keys(values).filter((name) => values[name] === ""),
 });
 
-/** A list if the variable names its values, and else a text field. `update` applies the URL. @param {Variable} variable @param {AbortSignal} signal */
-export function variableControl(variable, signal) {
+/** A list if the variable names its values, and else a text field. `update` applies the URL. @param {Variable} variable @param {string} search for the events whose values are offered @param {AbortSignal} signal */
+export function variableControl(variable, search, signal) {
   const { name, field, label, values = [] } = variable;
   const isList = field || label || values.length > 0;
   const control = isList ? h("select", { "aria-label": name }) : h("input", { placeholder: "All", size: 14 });
@@ -62,7 +62,7 @@ export function variableControl(variable, signal) {
     if (key === shown.key || !(field || label)) return;
     shown.key = key;
     control.ariaBusy = "true";
-    const found = await offers(variable, fallback, signal).catch((/** @type {Error} */ error) => error);
+    const found = await offers(variable, search, fallback, signal).catch((/** @type {Error} */ error) => error);
     if (key !== shown.key) return;
     failure.textContent = failure.title =
       found instanceof Error ? found.message : found.length >= OFFERED_MAX ? TOO_MANY : "";
@@ -73,11 +73,14 @@ export function variableControl(variable, signal) {
   return { element: h("label", "variable", muted(name), control, failure), update };
 }
 
-/** @param {Variable} variable @param {string} fallback @param {AbortSignal} signal */
-async function offers({ field, label = "" }, fallback, signal) {
+/** @param {Variable} variable @param {string} search @param {string} fallback @param {AbortSignal} signal */
+async function offers({ field, label = "" }, search, fallback, signal) {
   const range = currentRange(fallback);
   if (!field) return labelValues(label, "", range, signal, OFFERED_MAX);
-  const found = await facets({ fields: [field], limit: OFFERED_MAX, ...bounds(range) }, signal);
+  const found = await facets(
+    { fields: [field], filters: [searchSql(search)], limit: OFFERED_MAX, ...bounds(range) },
+    signal,
+  );
   return found.facets[0].values.map(({ value }) => value);
 }
 

@@ -2,8 +2,9 @@
 import { flow } from "../../charts/flow.js";
 import { json } from "../../lib/api.js";
 import { term } from "../../lib/conditions.js";
+import { h } from "../../lib/dom.js";
 import { colorOf, duration, GREY, percent, plural } from "../../lib/format.js";
-import { link } from "../../lib/url.js";
+import { link, param } from "../../lib/url.js";
 import { heading, muted } from "../../ui/parts.js";
 
 /** @import { Row } from "../../lib/api.js" */
@@ -13,7 +14,10 @@ const FAILING_RATE = 0.01;
 /** @param {Row[]} services @param {URLSearchParams} query @param {AbortSignal} signal */
 export async function serviceMap(services, query, signal) {
   /** @type {{ edges: Row[], edges_omitted: number, share: number }} */
-  const { edges, edges_omitted, share } = await json(`services/map?${query}`, { signal });
+  const { edges, edges_omitted, share } = await json(
+    `services/map?${query}${param("map") === "exact" ? "&exact=true" : ""}`,
+    { signal },
+  );
   const byName = Map.groupBy(services, ({ name }) => name);
   const isOutside = (/** @type {Row} */ { via }) => via === "database" || via === "host";
   const idOf = (/** @type {Row} */ edge) => `${isOutside(edge) ? edge.via : "service"}:${edge.to}`;
@@ -24,11 +28,10 @@ export async function serviceMap(services, query, signal) {
       id,
       name,
       color: GREY,
-      href: link("trace", {
-        q: via === "host" ? hostSearch(name) : term("db_system", name),
-        match: "span",
-        sort: "slowest",
-      }),
+      href:
+        via === "host"
+          ? link("trace", { q: term("called_host", name), match: "span", sort: "slowest" })
+          : link("services", { db: name }),
       failing: false,
       detail: via === "host" ? "outside host" : via,
     })),
@@ -43,16 +46,13 @@ export async function serviceMap(services, query, signal) {
   return [
     heading(
       "Service map",
-      share < 1 && muted(`From ${percent(share)} of the traces`),
+      share < 1 && muted(`Estimated from ${percent(share)} of the traces`),
+      share < 1 && h("a", { href: link("services", { map: "exact" }) }, "Count all"),
       edges_omitted > 0 && muted(`The busiest ${edges.length} connections`),
     ),
     flow("Service map", nodes, arrows),
   ];
 }
-
-/** @param {string} name a host, perhaps with a port */
-const hostSearch = (name) =>
-  `kind:client (${term("http_host", name.replace(/:\d+$/, ""))} OR http_url:*//${name.replace(/[^\w.:-]/g, "*")}*)`;
 
 /** @param {string} name @param {Row[]} rows one for each namespace and environment */
 function serviceNode(name, rows) {

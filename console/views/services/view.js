@@ -13,6 +13,7 @@ import { nothing } from "../../ui/nothing.js";
 import { card, heading, linkButton, muted, toolbar } from "../../ui/parts.js";
 import { rangePicker } from "../../ui/range.js";
 import { region } from "../../ui/region.js";
+import { calls } from "./calls.js";
 import { groupTable, serviceEnvironment, serviceSearch } from "./groups.js";
 import { hosts } from "./hosts.js";
 import { serviceMap } from "./map.js";
@@ -32,15 +33,21 @@ function queryOf({ from, to }, shift = 0) {
 
 /** @type {import("../../main.js").View} */
 export default function services(page, signal) {
-  const service = param("id");
+  const [service, database] = [param("id"), param("db")];
   const content = region("services");
   const links = h("span", "row");
   const cursor = new Set();
-  page.append(toolbar(service || "Services", links, h("span", "grow"), rangePicker(signal)), content);
+  page.append(toolbar(database || service || "Services", links, h("span", "grow"), rangePicker(signal)), content);
   return () =>
-    content.load([rangeKey(), param("in"), param("namespace")], async (loading) => {
-      if (service) links.replaceChildren(...serviceLinks(service));
+    content.load([rangeKey(), param("in"), param("namespace"), param("map")], async (loading) => {
       const range = currentRange();
+      if (database) {
+        links.replaceChildren(linkButton("All services", link("services")));
+        const query = new URLSearchParams([...queryOf(range), ["database", database]]);
+        const found = await calls(query, loading);
+        return h("section", "card calls", found || (await nothing("statements", term("db_system", database), loading)));
+      }
+      if (service) links.replaceChildren(...serviceLinks(service));
       /** @type {Report[]} */
       const [now, before] = await Promise.all(
         [0, WEEK].map((shift) => json(`services?${queryOf(range, shift)}`, { signal: loading })),
@@ -50,8 +57,10 @@ export default function services(page, signal) {
       processes.load([], async (signal) => service && (await import("./runtime.js")).runtime(scope, signal));
       const places = region("hosts");
       places.load([], async (signal) => service && hosts(serviceSearch(service), range, signal));
+      const outgoing = region("card calls");
+      outgoing.load([], async (signal) => service && calls(queryOf(range), signal));
       if (now.groups.length === 0)
-        return [card(await nothing("requests", "is_request:true", loading)), places, processes];
+        return [card(await nothing("requests", "is_request:true", loading)), outgoing, places, processes];
       const map = region("card");
       map.load([], async (mapping) => !service && serviceMap(now.groups, queryOf(range), mapping));
       const byStatus = region("card statuses");
@@ -65,6 +74,7 @@ export default function services(page, signal) {
       return [
         h("div", "trends", trends(now, before, range, cursor)),
         card(heading(title, muted(notes.filter(Boolean).join(" · "))), groupTable(now.groups, service, before)),
+        outgoing,
         byStatus,
         map,
         places,

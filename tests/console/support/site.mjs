@@ -30,6 +30,12 @@ MIDDLEWARE.insert(MIDDLEWARE.index("django.contrib.auth.middleware.Authenticatio
 const STATIC_FILES = `from django.contrib.staticfiles.views import serve
 urlpatterns.insert(0, path("static/<path:path>", serve, {"insecure": True}))
 `;
+/** A page with a query in a loop. */
+const MEMBERS = `from django.contrib.auth.models import User
+from django.http import JsonResponse
+members = lambda request: JsonResponse({user.username: [group.name for group in user.groups.all()] for user in User.objects.all()})
+urlpatterns.insert(0, path("members/", members))
+`;
 
 /** Adds the script's tag, and the lines of the guide for server-rendered sites. @param {string} cwd @param {string} node */
 function followGuides(cwd, node) {
@@ -47,7 +53,7 @@ export async function startSite(endpoint, node) {
   const base = { PATH: `${PYTHON}:${process.env.PATH}` };
   await run(join(PYTHON, "wagtail"), ["start", "cms", "."], { cwd, env: base });
   writeFileSync(join(cwd, "cms/settings/drill.py"), settings(database.port));
-  appendFileSync(join(cwd, "cms/urls.py"), STATIC_FILES);
+  appendFileSync(join(cwd, "cms/urls.py"), STATIC_FILES + MEMBERS);
   followGuides(cwd, node);
   const env = {
     ...base,

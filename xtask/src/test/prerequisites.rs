@@ -43,7 +43,7 @@ const NEED_POSTGRESQL: &str = "test(#access::channel_binding::*) | test(#senders
     | test(#ingest::long::shop::*) | test(#ingest::long::debezium::*) | test(#ingest::postgres::*)
     | test(#ingest::pump::*) | test(#reading::postgres::*)
     | test(=console::connect) | test(=console::long::shop) | test(=console::long::drills)
-    | test(=scripts::long::drills_machine)
+    | test(=scripts::long::drills_machine) | test(=console::long::drills_queries)
     | test(=limits::requests::postgres_inserts_no_more_than_its_limit)
     | test(=access::tls::pump_follows_sslmode_and_sends_with_key_over_tls)";
 const NEED_JAVA: &str = "test(#ingest::long::debezium::*) | test(#ingest::long::debezium_mysql::*)
@@ -123,7 +123,10 @@ pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
         (unpacked::NGINX, "test(=console::long::proxy)"),
         (unpacked::MACHINE, "test(=scripts::long::drills_machine)"),
         (unpacked::COLLECTOR, "test(#ingest::long::collector::*)"),
-        (unpacked::TRAEFIK, "test(=console::long::drills)"),
+        (
+            unpacked::TRAEFIK,
+            "test(=console::long::drills) | test(=console::long::drills_queries)",
+        ),
         (unpacked::GECKODRIVER, NEED_ENGINES),
         (
             unpacked::VALKEY,

@@ -31,7 +31,9 @@ const BAR_CHARS: usize = 40;
 /// The text of a row. Instrumentation often names a span by its verb alone.
 const TITLE: &str = "CASE WHEN event_type <> 'trace' THEN coalesce(log_message, event_name) \
      WHEN event_name = http_method THEN concat_ws(' ', event_name, http_path) \
-     WHEN starts_with(db_statement, event_name) THEN db_statement ELSE event_name END";
+     WHEN starts_with(db_statement, event_name) THEN CASE WHEN strpos(db_statement, ' FROM ') > 48 \
+     AND event_name = 'SELECT' THEN concat('SELECT …', substr(db_statement, strpos(db_statement, ' FROM '))) \
+     ELSE db_statement END ELSE event_name END";
 
 pub(crate) async fn run(flags: Flags) -> Result<(), Failure> {
     let (client, id) = (flags.target.connect().await?, &flags.trace_id);
