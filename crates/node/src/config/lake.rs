@@ -195,7 +195,7 @@ impl Default for LakeConfig {
             data_cache: SizeSetting(DATA_CACHE_BYTES_DEFAULT),
             state_cache: AutoSize::default(),
             state_interval: DurationSetting::from_secs(60),
-            prepared_events: 500_000,
+            prepared_events: 50_000,
             s3: S3Config::default(),
         }
     }
