@@ -14,13 +14,16 @@ import json
 import statistics
 import sys
 import time
-from contextlib import suppress
+from collections.abc import Iterator
+import tempfile
+from contextlib import ExitStack, suppress
 from fnmatch import fnmatch
 from pathlib import Path
 from typing import Any
 from urllib.error import HTTPError
 
-from busy import cases, clickhouse, folder, pods
+from bucket import serve_bucket
+from busy import cases, clickhouse, events, folder, pods
 from busy.client import Case, Client, iso
 from metrics import TARGET
 from node import Server, serve
@@ -52,12 +55,13 @@ def attempt(server: Server, case: Case, client: Client) -> Report:
     return report
 
 
-def measure(server: Server, case: Case, day: Report, timeout_s: float) -> list[Report]:
+def measure(server: Server, case: Case, day: Report, options: argparse.Namespace) -> list[Report]:
     """The first run and, unless it fails, the moved one."""
     folder.wait_until_quiet(server)
     runs = []
     for shift_s in SHIFTS_S:
-        runs.append(attempt(server, case, Client(server.url, day["from_s"] + shift_s, day["to_s"] + shift_s, timeout_s)))
+        client = Client(server.url, day["from_s"] + shift_s, day["to_s"] + shift_s, options.timeout, options.environment)
+        runs.append(attempt(server, case, client))
         if "error" in runs[-1]:
             break
     return runs
@@ -72,7 +76,7 @@ def measure_other(options: argparse.Namespace, case: Case, day: Report) -> Repor
     if not day["series"]:
         return measure_clickhouse(options, case.clickhouse, day) if case.clickhouse else {}
     with pods.serve_victoriametrics(options.programs, options.folder / "other") as server:
-        first = measure(server, case, day, options.timeout)[0]
+        first = measure(server, case, day, options)[0]
     return first if first.get("check") == "ok" else {"error": first.get("error", "the result is empty")}
 
 
@@ -106,7 +110,7 @@ def open_day(options: argparse.Namespace) -> Report:
     given = {name: value for name in DEFAULTS if (value := getattr(options, name)) is not None}
     path = options.folder / "day.json"
     if not path.exists():
-        folder.store(options.folder, options.binaries[0], DEFAULTS | given)
+        folder.store(options.folder, options.binaries[0], DEFAULTS | ({} if options.series else {"hours": events.HOURS}) | given)
     day: Report = json.loads(path.read_text())
     for name, value in (given | {"folder": str(options.folder)}).items():
         if day[name] != value:
@@ -126,12 +130,34 @@ def select(day: Report, patterns: list[str]) -> list[Case]:
     return list(selected.values())
 
 
+def measure_all(options: argparse.Namespace, binary: str, day: Report, selected: list[Case]) -> Iterator[tuple[Case, list[Report]]]:
+    settings, is_cold = folder.settings_of(day) + options.set, options.cold or options.bucket
+    if not options.as_stored:
+        print("CPU s of its maintenance: {:.1f}; of preparing: {:.1f}".format(*folder.prepare(options.folder, binary, settings)))
+    print(ROW.format("case", "kind", "first s", "again s", "wall s", "peak MiB", "scans", "other s", "× other", "status", "result"))
+    source, data = options.folder / ("kept" if options.as_stored else "prepared"), options.folder / "node"
+    with ExitStack() as stack:
+        if options.bucket:
+            work = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=options.folder)))
+            settings += [*stack.enter_context(serve_bucket(work / "s3")).settings, "lake.catalog=cluster"]
+            folder.copy(source, data)
+            folder.move_to_bucket(binary, data, work / "node", settings)
+            data = work / "node"
+        for case in selected:
+            # A copy of the folder would not match the bucket.
+            if not options.bucket:
+                folder.copy(source, data)
+            if is_cold:
+                folder.remove(data / "lake-cache")
+            with serve(binary, data, settings + ["lake.state_interval=1h"] * is_cold) as node:
+                yield case, measure(node, case, day, options)
+
+
 def run(options: argparse.Namespace) -> None:
     day = open_day(options)
     about = {name: value for name, value in day.items() if name != "paths"}
     selected = select(day, options.only)
     scan_s, others, rows = None, {}, []
-    cold = ["lake.state_interval=1h"] if options.cold else []
     if options.compare:
         if other_us := folder.store_other(options.folder, day, options.programs):
             about["other_cpu_us_per_event"] = other_us
@@ -140,19 +166,7 @@ def run(options: argparse.Namespace) -> None:
         others = {case.name: measure_other(options, case, day) for case in selected}
     for binary in options.binaries:
         print(f"\n{binary}")
-        if not options.as_stored:
-            print(f"maintenance of its copy: {folder.prepare(options.folder, binary, options.set):.1f} CPU s")
-        print(
-            ROW.format(
-                "case", "kind", "first s", "again s", "wall s", "peak MiB", "scans", "other s", "× other", "status", "result"
-            )
-        )
-        for case in selected:
-            folder.copy(options.folder / ("kept" if options.as_stored else "prepared"), options.folder / "node")
-            if options.cold:
-                folder.remove(options.folder / "node/lake-cache")
-            with serve(binary, options.folder / "node", folder.SETTINGS + cold + options.set) as node:
-                runs = measure(node, case, day, options.timeout)
+        for case, runs in measure_all(options, binary, day, selected):
             print_row(case, runs, others.get(case.name, {}), scan_s)
             rows.append({"binary": binary, "case": case.name, "kind": case.kind, "runs": runs, "other": others.get(case.name)})
             if options.json:
@@ -183,6 +197,8 @@ if __name__ == "__main__":
     parser.add_argument("--compare", action="store_true", help="also measures ClickHouse, or VictoriaMetrics")
     parser.add_argument("--as-stored", action="store_true", help="skips each binary's `lake maintain`")
     parser.add_argument("--cold", action="store_true", help="starts with empty caches on disk, and prepares nothing")
+    parser.add_argument("--bucket", action="store_true", help="reads from the delayed bucket, with empty caches")
+    parser.add_argument("--environment", default="", help="chooses it in the views; the spans and lines are in `production`")
     parser.add_argument("--set", action="append", default=[], metavar="SETTING=VALUE", help="for the measured nodes")
     parser.add_argument("--timeout", type=float, default=150, help="seconds to wait for a response")
     parser.add_argument("--json", type=Path, metavar="FILE", help="also writes the figures here")
@@ -191,7 +207,7 @@ if __name__ == "__main__":
     new.add_argument("--events", type=int, help="approximate, and at least 34 000")
     new.add_argument("--timed-ids", action="store_true", default=None, help="trace ids begin with their time, as X-Ray's do")
     new.add_argument("--series", type=int, help="stores metrics instead, with about this many series in all")
-    new.add_argument("--hours", type=int, help="of metrics")
+    new.add_argument("--hours", type=int, help="23 for events")
     new.add_argument("--scrape-s", type=int, help="seconds between the points of a series")
     new.add_argument("--seed", type=int)
     main(parser.parse_args())

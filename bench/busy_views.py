@@ -33,10 +33,8 @@ def start(stack: ExitStack, options: argparse.Namespace) -> list[Node]:
     if options.nodes == 1 and not options.bucket:
         return [stack.enter_context(serve(binary, data, SETTINGS))]
     work = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=options.folder)))
-    with serve(binary, data, SETTINGS) as node:
-        node.run("backup", str(work / "backup"))
     settings = [*SETTINGS, *stack.enter_context(serve_bucket(work / "s3")).settings, "lake.catalog=cluster"]
-    subprocess.check_output([binary, "restore", work / "backup", f"--data-dir={work / '0'}", *(f"--set={one}" for one in settings)])
+    folder.move_to_bucket(binary, data, work / "0", settings)
     (work / "secret").write_text("the secret of a benchmark")
     nodes, first = list[Node](), free_address()
     for number in range(options.nodes):

@@ -108,6 +108,13 @@ def facets(client: Client, search: str = "") -> Any:
 
 
 def counts(client: Client, by: str, search: str = "") -> Any:
+    if client.send("/v1/status")["version"] < "0.1.5":
+        key, where = ("log_level", "is_log") if by == "level" else (BAND, "duration_ms IS NOT NULL")
+        if by == "level":
+            key = f"CASE WHEN {key} IN ('fatal','error','warn','info','debug','trace','other') THEN {key} ELSE 'other' END"
+        where += f" AND {condition(client.search(''))}" if client.environment else ""
+        parts = f"SELECT CAST(timestamp AS BIGINT) / 300000000 AS part, {key} AS key, count(*) AS n FROM events WHERE $range AND {where}"
+        return client.sql(f"SELECT part / {STEP_S // 300}, key, sum(n) FROM ({parts} GROUP BY 1, 2) GROUP BY 1, 2")
     return client.get("histogram", by=by, q=search, bucket_ms=str(STEP_S * 1000))
 
 
@@ -219,6 +226,7 @@ def summaries() -> Iterator[Case]:
     yield Case("services", "summary", services, "svc", SCAN)
     operations = f"SELECT event_name, {CH_FIGURES} AND service_name = 'svc4' GROUP BY 1, 2"
     yield Case("operations", "summary", partial(services, service="svc4"), "GET /", operations)
+    yield Case("statements", "summary", lambda c: c.get("services/calls", database="postgresql"), "FROM orders")
     yield Case("errors", "summary", lambda c: c.get("errors"), "LockError", ch_errors("true"))
     yield Case("errors_with_persons", "summary", lambda c: c.get("errors", persons="true"), "LockError")
     yield Case("error_group", "summary", error_group, "1.4.2")
@@ -235,6 +243,7 @@ def summaries() -> Iterator[Case]:
 
 def samples(from_s: int) -> Iterator[Case]:
     yield Case("map", "sample", lambda c: c.get("services/map"), "svc")
+    yield Case("map_exact", "search", lambda c: c.get("services/map", exact="true"), "svc")
     yield Case("fields", "sample", lambda c: c.get("fields"), "app.org")
     # This endpoint has no range: it reads what is left of the day in the last 24 hours.
     yield Case("usage_largest", "sample", lambda c: c.send("/v1/usage/largest"), "cache miss")
@@ -244,6 +253,8 @@ def samples(from_s: int) -> Iterator[Case]:
         "outliers_minute", "sample", lambda c: outliers(c, 10_000, 100_000, step_s), events.MINUTE_SLOW_CAUSE, is_ranked=True
     )
     yield Case("outliers_slowest", "sample", lambda c: outliers(c, 100, 100_000), "selected")
+    slow = {"q": "is_request:true", "selection": "duration_ms:>500"}
+    yield Case("outliers_requests", "sample", lambda c: c.get("outliers", **slow | c.options(sample="true"))["different"], events.SLOW_CAUSE, is_ranked=True)
     yield Case("dropout", "dropout", partial(dropout, step=3), events.DROPOUT_CAUSE, is_ranked=True)
     yield Case("dropout_minute", "dropout", partial(dropout, step=2), events.MINUTE_DROPOUT_CAUSE, is_ranked=True)
 

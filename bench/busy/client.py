@@ -23,6 +23,7 @@ class Client:
     from_s: int
     to_s: int
     timeout_s: float
+    environment: str = ""
 
     @property
     def bounds(self) -> dict[str, str]:
@@ -41,9 +42,20 @@ class Client:
             return json.load(response) if response.headers.get_content_type() == "application/json" else response.read()
 
     def get(self, path: str, **query: Any) -> Any:
+        if self.environment and path.startswith(("services", "search/traces")):
+            query["environment"] = self.environment
+        elif path.startswith(("errors", "histogram", "logs/patterns", "outliers")):
+            query["q"] = self.search(query.get("q", ""))
         return self.send(f"/v1/{path}", self.bounds | query)
 
+    def search(self, text: str) -> str:
+        return f"resource_ns:{self.environment} {text}".strip() if self.environment else text
+
     def post(self, path: str, **body: Any) -> Any:
+        if self.environment and path == "facets":
+            body["filters"] = [*body["filters"], f"search('{self.search('')}')"]
+        for panel in body.get("panels", []) if self.environment else []:
+            panel["query"]["search"] = self.search(panel["query"].get("search", ""))
         return self.send(f"/v1/{path}", body=self.bounds | body)
 
     def sql(self, statement: str) -> Any:

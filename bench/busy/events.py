@@ -145,10 +145,10 @@ class Day:
             templates.append(Template(service, int(self.rng.integers(6)), records))
         return [*templates, Template(first_service, 0, [log_line(noun, at % 3) for at, noun in enumerate(nouns * 2)])]
 
-    def requests(self, events: int, from_s: int) -> Iterator[Request]:
+    def requests(self, events: int, from_s: int, hours: int) -> Iterator[Request]:
         batches = max(events // BATCH_EVENTS - GROUPS, GROUPS)
         # The margins keep visits and slow traces within the day.
-        length_s, minute_s = (HOURS * 3600 - 180) / batches, from_s + MINUTE_OFFSET_S
+        length_s, minute_s = (hours * 3600 - 180) / batches, from_s + MINUTE_OFFSET_S
         visits = [batches * (2 * visit + 1) // (2 * USER_VISITS) for visit in range(USER_VISITS)]
         for batch in range(batches):
             start_s, users = from_s + 90 + batch * length_s, self.rng.integers(0, USERS, BATCH_TRACES)

@@ -29,6 +29,10 @@ QUIET_WAIT_MAX_S = 120
 SETTINGS = ["lake.partition_max=hour"]
 
 
+def settings_of(day: dict[str, Any]) -> list[str]:
+    return SETTINGS if day["series"] or day["hours"] <= events.HOURS else []
+
+
 def wait_until_quiet(server: Server, period_s: float = 0.2) -> None:
     """Waits for a period in which the server uses less than 3 % of a core."""
     for _ in range(int(QUIET_WAIT_MAX_S / period_s)):
@@ -97,13 +101,13 @@ def empty_hot_tier(node: Node) -> None:
 def store(folder: Path, binary: str, day: dict[str, Any]) -> None:
     # Files settle five minutes after the end of their hour.
     to_s = (int(time.time()) - 360) // 3600 * 3600
-    day = day | {"from_s": to_s - 3600 * (day["hours"] if day["series"] else events.HOURS), "to_s": to_s, "folder": str(folder)}
+    day = day | {"from_s": to_s - 3600 * day["hours"], "to_s": to_s, "folder": str(folder)}
     for name in ["node", "kept", "other"]:
         remove(folder / name)
     requests = (
-        pods.requests(day) if day["series"] else events.Day(day["seed"], day["timed_ids"]).requests(day["events"], day["from_s"])
+        pods.requests(day) if day["series"] else events.Day(day["seed"], day["timed_ids"]).requests(day["events"], day["from_s"], day["hours"])
     )
-    with serve(binary, folder / "node", [*SETTINGS, *ahead_settings(binary), "flush_interval=20s", "hot_retention=1s"]) as node:
+    with serve(binary, folder / "node", [*settings_of(day), *ahead_settings(binary), "flush_interval=20s", "hot_retention=1s"]) as node:
         before_ms = node.cpu_ms()
         total = send(node, requests)
         node.wait_until_archived()
@@ -141,13 +145,26 @@ def store_other(folder: Path, day: dict[str, Any], programs: Path) -> float | No
     return cpu_us
 
 
-def prepare(folder: Path, binary: str, settings: list[str]) -> float:
-    """Lets a binary bring a copy up to its own formats, and returns the CPU seconds of that."""
+def prepare(folder: Path, binary: str, settings: list[str]) -> tuple[float, float]:
+    """Lets a binary bring a copy up to its own formats, and then prepare its views. Returns the CPU seconds of each."""
     copy(folder / "kept", folder / "node")
-    with serve(binary, folder / "node", SETTINGS + ahead_settings(binary) + settings) as node:
-        maintain(node)
-        cpu_s = node.cpu_ms() / 1000
-        shut_down(node)
+    ahead, cpu_s = ahead_settings(binary), []
+    for more in [["lake.prepared_events=0"] if ahead else [], []]:
+        with serve(binary, folder / "node", ahead + settings + more) as node:
+            maintain(node)
+            cpu_s.append(node.cpu_ms() / 1000)
+            shut_down(node)
+        if more:
+            remove(folder / "node/lake-cache/states")
     remove(folder / "prepared")
     (folder / "node").rename(folder / "prepared")
-    return cpu_s
+    return cpu_s[0], cpu_s[1]
+
+
+def move_to_bucket(binary: str, data: Path, target: Path, settings: list[str]) -> None:
+    """Makes `target` the folder of a node with the same events, whose lake is in the bucket that the settings name."""
+    backup = target.parent / "backup"
+    with serve(binary, data, SETTINGS) as node:
+        node.run("backup", str(backup))
+    subprocess.check_output([binary, "restore", backup, f"--data-dir={target}", *(f"--set={one}" for one in settings)])
+    remove(backup)
