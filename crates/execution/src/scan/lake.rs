@@ -24,7 +24,7 @@ pub mod words;
 
 use std::sync::Arc;
 
-use arrow::datatypes::{Schema, SchemaRef};
+use arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::catalog::Session;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::datasource::listing::PartitionedFile;
@@ -33,8 +33,8 @@ use datafusion::datasource::source::DataSourceExec;
 use datafusion::error::Result;
 use datafusion::execution::object_store::ObjectStoreUrl;
 use datafusion::execution::runtime_env::RuntimeEnv;
-use datafusion::logical_expr::{Expr, utils::conjunction};
-use datafusion::physical_expr::expressions::{Column as ColumnExpr, Literal};
+use datafusion::logical_expr::{Expr, Operator, utils::conjunction};
+use datafusion::physical_expr::expressions::{BinaryExpr, Column as ColumnExpr, Literal, cast};
 use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
@@ -274,6 +274,27 @@ pub(crate) fn file_filter(tenant: &TenantId, predicates: &Predicates) -> FileFil
     }
 }
 
+/// DataFusion would work out the types and names of all operands again at each `AND` and `OR`.
+fn compile(
+    state: &dyn Session,
+    condition: Expr,
+    schema: &DFSchema,
+) -> Result<Arc<dyn PhysicalExpr>> {
+    match condition {
+        Expr::BinaryExpr(both) if matches!(both.op, Operator::And | Operator::Or) => {
+            let [left, right] = [both.left, both.right].map(|side| {
+                cast(
+                    compile(state, *side, schema)?,
+                    schema.as_arrow(),
+                    DataType::Boolean,
+                )
+            });
+            Ok(Arc::new(BinaryExpr::new(left?, both.op, right?)))
+        }
+        other => state.create_physical_expr(other, schema),
+    }
+}
+
 /// The filters that Parquet can check: those without `_tier`.
 fn physical(
     state: &dyn Session,
@@ -298,9 +319,7 @@ fn physical(
             other => datafusion::common::tree_node::Transformed::no(other),
         })
     })?;
-    state
-        .create_physical_expr(unqualified.data, &schema)
-        .map(Some)
+    compile(state, unqualified.data, &schema).map(Some)
 }
 
 fn grouped(files: Vec<PartitionedFile>, count: usize) -> Vec<FileGroup> {

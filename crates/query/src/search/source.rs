@@ -12,7 +12,8 @@ use arrow::datatypes::{SchemaRef, TimestampMicrosecondType};
 use datafusion::catalog::TableProvider as _;
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::TaskContext;
-use datafusion::logical_expr::Expr;
+use datafusion::logical_expr::utils::{disjunction, split_binary};
+use datafusion::logical_expr::{Expr, Operator};
 use futures::future::try_join_all;
 use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use parking_lot::Mutex;
@@ -24,6 +25,7 @@ use super::conditions::{Conditions, OnError};
 use super::overlap::Overlap;
 use super::shape::{Rank, Shape};
 use crate::HotRange;
+use crate::functions::shown::SHOWS;
 use crate::hot::TIER;
 use crate::progress::Planned;
 use crate::scan::hot;
@@ -212,10 +214,18 @@ impl Sources {
             vec![Vec::new(); self.shape.events.tables().len()],
         );
         let mut filled = Vec::from_iter(0..schema.fields().len());
+        let mut conditions = conditions.to_vec();
         match &self.sorted[index].data {
             Data::Hot(run) => ranges.push(*run),
             Data::Lake { table, file } => {
                 files[*table].push(file.clone());
+                // The statistics of a shared file must not decide which conditions are evaluated first.
+                if file.owner.as_deref() == Some(self.shape.events.tenant.as_str()) {
+                    conditions = conditions
+                        .into_iter()
+                        .map(|one| of_filled_columns(one, file))
+                        .collect();
+                }
                 filled.retain(|index| {
                     Column::from_name(schema.field(*index).name()).is_none_or(|column| {
                         column.required() || !file.statistics.is_all_null(column)
@@ -224,7 +234,7 @@ impl Sources {
             }
         }
         let mut filters = Vec::from_iter(self.shape.at_least(to));
-        filters.extend_from_slice(conditions);
+        filters.extend(conditions);
         let (events, predicates) = (
             self.shape.events.restricted(ranges, files),
             Predicates::of(&filters),
@@ -363,6 +373,18 @@ impl Sources {
         }
         Ok(best)
     }
+}
+
+/// Free text without its tests of the columns that a file lacks. Each takes time to plan for every file.
+fn of_filled_columns(condition: Expr, file: &FileToRead) -> Expr {
+    let is_absent = |test: &&Expr| match test {
+        Expr::ScalarFunction(call) if call.name() == SHOWS => (call.args.first())
+            .and_then(|text| Column::from_name(&text.try_as_col()?.name))
+            .is_some_and(|column| !column.required() && file.statistics.is_all_null(column)),
+        _ => false,
+    };
+    let any = split_binary(&condition, Operator::Or).into_iter();
+    disjunction(any.filter(|test| !is_absent(test)).cloned()).unwrap_or(condition)
 }
 
 fn within(batch: &RecordBatch, times_us: &RangeInclusive<i64>) -> Result<RecordBatch> {
