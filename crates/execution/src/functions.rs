@@ -8,6 +8,7 @@ mod constants;
 pub(crate) mod contains;
 pub mod dates;
 pub mod duration;
+mod durations;
 mod error_reports;
 mod exact_sum;
 mod final_vitals;
@@ -142,6 +143,7 @@ static AGGREGATES: LazyLock<Vec<Arc<AggregateUDF>>> = LazyLock::new(|| {
     all.extend(value_counts::functions().map(Arc::new));
     all.extend(error_reports::functions().map(Arc::new));
     all.push(Arc::new(final_vitals::function()));
+    all.extend(durations::functions().map(Arc::new));
     all.extend(spans::aggregates().map(Arc::new));
     all.extend(
         [&EXACT_SUM, &WINDOW_FUNNEL, &COHORT_RETENTION].map(|function| Arc::clone(function)),

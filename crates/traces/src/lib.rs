@@ -21,4 +21,4 @@ pub use error::Error;
 pub use event::{Event, Kind};
 pub use scope::{SAMPLED_TYPES, Scope, span_kind, span_weight, time};
 pub use table::Table;
-pub use tallies::{Bin, Figures, Requests, Tallies, Tally};
+pub use tallies::{Durations, Figures, Requests, Tallies, Tally};

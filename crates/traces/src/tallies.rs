@@ -2,12 +2,16 @@
 //!
 //! `GROUP BY` would need three grouping sets for this, at three times the cost.
 
+mod durations;
+
 use std::cmp::Ordering;
 use std::collections::HashMap;
 
 use arrow::array::{Array as _, BooleanArray, Float64Array, Int64Array, StringArray};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+pub use durations::Durations;
 
 /// Durations in one bin differ by at most 2%.
 const BINS_PER_E: f64 = 51.0;
@@ -53,8 +57,6 @@ pub struct Tallies {
     pub groups: Vec<([Option<String>; 3], Tally)>,
     /// All groups together, by step.
     pub steps: Vec<(i64, Tally)>,
-    #[serde(default)]
-    percent: f64,
     /// The position in `groups` of each encoded name.
     #[serde(skip)]
     positions: HashMap<Vec<u8>, usize>,
@@ -78,7 +80,7 @@ struct Counts {
 
 /// Requests of similar duration.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub struct Bin {
+struct Bin {
     weight: u128,
     spans: i64,
     shortest_ms: f64,
@@ -257,38 +259,8 @@ impl Tallies {
         }
     }
 
-    /// Adds durations, without a group or a step.
-    pub fn add_durations(&mut self, durations_ms: &Float64Array, weights: &Float64Array) {
-        let spans = durations_ms.iter().zip(weights);
-        let bins = spans.filter_map(|(ms, weight)| Some(Bin::new(weight?, 1.0, ms?, ms?)));
-        self.add_bins(0.0, bins);
-    }
-
-    /// Those durations, in a form that can be added up.
-    #[must_use]
-    pub fn bins(&self) -> Vec<Bin> {
-        let all = self.steps.iter().flat_map(|(_, tally)| &tally.bins);
-        all.map(|(_, bin)| *bin).collect()
-    }
-
-    /// Adds durations for [`Self::percentile`].
-    pub fn add_bins(&mut self, percent: f64, bins: impl IntoIterator<Item = Bin>) {
-        self.percent = percent;
-        let all = entry(&mut self.steps, 0, &mut self.bytes);
-        for bin in bins.into_iter().filter_map(Bin::numbered) {
-            all.add(&[], &[bin], &mut self.bytes);
-        }
-    }
-
-    /// The percentile that the bins were added for.
-    #[must_use]
-    pub fn percentile(&self) -> Option<f64> {
-        self.steps.first()?.1.percentile(self.percent)
-    }
-
     /// Adds the tallies of other spans.
     pub fn merge(&mut self, other: &Self) {
-        self.percent = self.percent.max(other.percent);
         for (names, tally) in &other.groups {
             let group = self.position(names.each_ref().map(Option::as_deref), &mut Vec::new());
             (self.groups[group].1).add(&tally.counts, &tally.bins, &mut self.bytes);

@@ -14,7 +14,6 @@ use watershed_traces::series::BOUNDS_S;
 use watershed_traces::{Requests, Tallies, span_kind, span_weight};
 
 use super::map_values;
-use crate::runtime::check_cancelled;
 
 /// OTLP's numbers of the kinds of spans. A receiver may read an unspecified one as internal.
 pub const SERVER: i64 = 2;
@@ -108,7 +107,7 @@ fn of_data(name: &str, returns: DataType, read: fn(&ArrayRef) -> ArrayRef) -> Ar
 /// Adds the arguments of an aggregate to its state.
 type Update = fn(&mut Tallies, &[ArrayRef]) -> Result<()>;
 
-pub(super) fn aggregates() -> [AggregateUDF; 4] {
+pub(super) fn aggregates() -> [AggregateUDF; 2] {
     let request = [Utf8, Utf8, Utf8, Int64, Float64, Boolean];
     let with = |more: &[DataType]| [&request[..], more].concat();
     [
@@ -116,7 +115,6 @@ pub(super) fn aggregates() -> [AggregateUDF; 4] {
         aggregate(
             "_requests",
             with(&[Boolean, Float64]),
-            Utf8,
             |tallies, columns| {
                 let weights = columns[6]
                     .as_boolean()
@@ -132,7 +130,6 @@ pub(super) fn aggregates() -> [AggregateUDF; 4] {
         aggregate(
             "_request_tallies",
             with(&[Boolean, Utf8]),
-            Utf8,
             |tallies, columns| {
                 let spans = columns[6].as_boolean().iter().zip(texts(&columns[7]));
                 let weights = spans.map(|(is_root, data)| {
@@ -140,31 +137,6 @@ pub(super) fn aggregates() -> [AggregateUDF; 4] {
                     is_counted.then(|| span_weight(data))
                 });
                 tallies.add(&requests(columns, &weights.collect()));
-                Ok(())
-            },
-        ),
-        aggregate(
-            "_durations",
-            vec![Float64; 2],
-            Binary,
-            |tallies, columns| {
-                tallies.add_durations(columns[0].as_primitive(), columns[1].as_primitive());
-                Ok(())
-            },
-        ),
-        // It takes a percent, and results of `_durations`.
-        aggregate(
-            "_percentile_of",
-            vec![Float64, Binary],
-            Float64,
-            |tallies, columns| {
-                let percents = columns[0].as_primitive::<Float64Type>().iter();
-                for row in percents.zip(columns[1].as_binary::<i32>()) {
-                    if let (Some(percent), Some(bins)) = row {
-                        check_cancelled()?;
-                        tallies.add_bins(percent, decoded::<Vec<watershed_traces::Bin>>(bins)?);
-                    }
-                }
                 Ok(())
             },
         ),
@@ -181,18 +153,13 @@ fn requests<'a>(columns: &'a [ArrayRef], weight: &'a Float64Array) -> Requests<'
     }
 }
 
-/// By its type, the result is the state as JSON, the bins of durations or their percentile.
-fn aggregate(name: &str, takes: Vec<DataType>, returns: DataType, update: Update) -> AggregateUDF {
-    let own = returns.clone();
+/// The result is the state as JSON.
+fn aggregate(name: &str, takes: Vec<DataType>, update: Update) -> AggregateUDF {
     let start = move |_: datafusion::logical_expr::function::AccumulatorArgs<'_>| {
         let tallies = Tallies::default();
-        Ok(Box::new(Counter {
-            tallies,
-            update,
-            returns: own.clone(),
-        }) as Box<dyn Accumulator>)
+        Ok(Box::new(Counter { tallies, update }) as Box<dyn Accumulator>)
     };
-    let (returns, state) = (Arc::new(returns), Arc::new(vec![Binary]));
+    let (returns, state) = (Arc::new(Utf8), Arc::new(vec![Binary]));
     create_udaf(
         name,
         takes,
@@ -219,7 +186,6 @@ fn decoded<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T> {
 struct Counter {
     tallies: Tallies,
     update: Update,
-    returns: DataType,
 }
 
 impl Accumulator for Counter {
@@ -239,11 +205,6 @@ impl Accumulator for Counter {
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
-        match self.returns {
-            Float64 => return Ok(self.tallies.percentile().into()),
-            Binary => return encoded(&self.tallies.bins()),
-            _ => {}
-        }
         let json = serde_json::to_string(&self.tallies);
         Ok((json.map_err(|error| exec_datafusion_err!("tallies: {error}"))?).into())
     }

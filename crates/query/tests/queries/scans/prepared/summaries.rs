@@ -170,7 +170,7 @@ async fn compare_all(shop: &mut Shop, search: &str) {
                 .await
                 .expect("valid");
             for row in rows.iter_mut().filter_map(Value::as_object_mut) {
-                row.retain(|name, _| !["reports", "finals"].contains(&name.as_str()));
+                row.retain(|name, _| !["reports", "finals", "durations"].contains(&name.as_str()));
                 if let Some(Value::String(tallies)) = row.get_mut("tallies") {
                     let mut all: Value = serde_json::from_str(tallies).expect("valid");
                     all["groups"]
