@@ -137,18 +137,14 @@ impl Reader {
     }
 }
 
-/// The statement over summaries, if they have all that is wanted, and that over the events.
-fn statements(
-    request: &FacetsRequest,
-    range: Range,
-    histogram: Option<Histogram>,
-) -> Result<(Option<Sql>, Sql), QueryError> {
-    if request.fields.len() > FIELDS_MAX {
-        let message = format!("{} fields, limit {FIELDS_MAX}", request.fields.len());
+/// SQL for the value of each field, and for the same as a dictionary.
+fn values(fields: &[String]) -> Result<[Vec<Sql>; 2], QueryError> {
+    if fields.len() > FIELDS_MAX {
+        let message = format!("{} fields, limit {FIELDS_MAX}", fields.len());
         return Err(QueryError::invalid("fields", message));
     }
     let (mut values, mut dictionaries) = (Vec::new(), Vec::new());
-    for (index, name) in request.fields.iter().enumerate() {
+    for (index, name) in fields.iter().enumerate() {
         let field = Field::of(&format!("fields[{index}]"), name);
         let is_text = matches!(field, Ok(Field::Column(column)) if column.kind() == Kind::Text);
         let value = match field {
@@ -170,6 +166,16 @@ fn statements(
         });
         values.push(value);
     }
+    Ok([values, dictionaries])
+}
+
+/// The statement over summaries, if they have all that is wanted, and that over the events.
+fn statements(
+    request: &FacetsRequest,
+    range: Range,
+    histogram: Option<Histogram>,
+) -> Result<(Option<Sql>, Sql), QueryError> {
+    let [values, dictionaries] = values(&request.fields)?;
     let length = range.from_us.filter(|from| *from >= 0).zip(range.to_us);
     #[expect(
         clippy::disallowed_methods,
@@ -224,14 +230,22 @@ fn statements(
     let events = wanted.events();
     let general = with_total(&events, counted(&events, &dictionaries, histogram));
     let summarised = || {
+        let bucket_us = histogram.map(|histogram| histogram.width_us);
+        if let Some(rows) = bucket_us.and_then(|_| {
+            VOLUME.read(&Wanted {
+                bucket_us,
+                ..wanted
+            })
+        }) {
+            return Some(with_total(&rows, counted(&rows, &values, histogram)));
+        }
         let rows = wanted.counts()?;
         let facets = with_total(&rows, counted(&rows, &values, None));
         let Some(histogram) = histogram else {
             return Some(facets);
         };
-        let (values, bucket_us) = (&[][..], Some(histogram.width_us));
         let rows = VOLUME.read(&Wanted {
-            values,
+            values: &[],
             bucket_us,
             ..wanted
         })?;

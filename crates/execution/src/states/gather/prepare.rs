@@ -31,11 +31,12 @@ fn whole(part: &FilePart) -> Unit {
 }
 
 impl Gather {
-    /// The work ahead for the settled files that fall to this node, the newest first.
+    /// The work ahead for the files that fall to this node and are settled or as old, the newest first.
     #[must_use]
     pub fn preparing(mut self, round: &Preparation, is_own: &dyn Fn(&FileToRead) -> bool) -> Self {
+        let is_lasting = |part: &FilePart| part.file.is_settled() || last_us(part) <= round.end_us;
         self.parts
-            .retain(|part| part.file.is_settled() && is_own(&part.file));
+            .retain(|part| is_lasting(part) && is_own(&part.file));
         self.parts
             .sort_by_key(|part| std::cmp::Reverse(last_us(part)));
         self.ahead = Some(round.start_round(self.recipe.shared_key ^ self.pinned.table_id()));
