@@ -115,6 +115,13 @@ impl Engine {
         self
     }
 
+    /// The same engine without a limit of rows, for a reader that keeps only some of them at a time.
+    #[must_use]
+    pub fn with_all_rows(mut self) -> Self {
+        self.limits.rows_max = u64::MAX;
+        self
+    }
+
     /// The same engine, with the table function `usage`.
     #[must_use]
     pub fn with_usage(mut self, source: Arc<dyn crate::UsageSource>) -> Self {

@@ -32,7 +32,9 @@ impl Reader {
     #[boxed]
     pub async fn service_map(&self, scope: Scope, is_exact: bool) -> Result<Map, QueryError> {
         if is_exact {
-            return Box::pin(self.exact_map(&scope)).await;
+            let mut all = self.clone();
+            all.engine = all.engine.with_all_rows();
+            return Box::pin(all.exact_map(&scope)).await;
         }
         let drawn = self.draw(&scope.condition(), SPANS_MAX).await?;
         let (sample, mut first) = (Sample::new(drawn.share, drawn.kept), Spans::new(self));

@@ -78,7 +78,8 @@ fn ends(job: i64) -> [String; 2] {
 
 #[tokio::test]
 async fn map_has_every_edge_and_is_exact_on_request() {
-    let shop = Shop::new(256, &[FLUSHING]);
+    // The exact map reads more rows than a query may return.
+    let shop = Shop::new(256, &[FLUSHING, "query_rows=12000"]);
     let visits = shop.visits(0..HOURS);
     let mut all = Vec::from_iter(
         visits
