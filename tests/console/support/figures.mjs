@@ -45,6 +45,8 @@ export async function everyWay(server, service) {
   const [perMinute, ...others] = await numbers((await server.json("/v1/dashboards/services")).panels.slice(0, 3), {
     service,
   });
+  // Rules run at whole seconds, and see an event from its arrival.
+  await new Promise((resolve) => setTimeout(resolve, 2000));
   const tested = measures.map((measure) =>
     preview(server, { measure, search, window: "1h", above: 0 }, "since=1s", "1s"),
   );
