@@ -313,6 +313,7 @@ fn http_denial(refusal: &Refusal, request: &HeaderMap) -> Response {
         (status, axum::Json(body)).into_response()
     };
     let headers = response.headers_mut();
+    headers.insert(headers::REASON, HeaderValue::from_static(refusal.reason()));
     if status == StatusCode::UNAUTHORIZED {
         headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
     }
