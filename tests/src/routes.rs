@@ -48,7 +48,7 @@ impl Route {
                 .map_or_else(|| value.to_string(), str::to_owned);
             Some(format!("&{name}={}", value.replace(' ', "+")))
         });
-        let is_of_range = has("since") && !self.path.contains('{');
+        let is_of_range = self.method == "GET" && has("since") && !self.path.contains('{');
         is_of_range.then(|| format!("{}?{range}{}", self.path, String::from_iter(pairs)))
     }
 }

@@ -28,7 +28,7 @@ pub(super) fn routes() -> Vec<Route> {
         get("/v1/histogram", SUMMARY.environment_in("q"), histogram)
             .named("countOverTime", "Count events over time, by level or by duration")
             .about("The default range is the last hour.")
-            .example_query("q=is_log:true&by=level&bucket_ms=60000&since=1h"),
+            .example_query("q=is_log:true&by=level&bucket_ms=600000&since=1d"),
     ];
     tagged("Query", routes)
 }
