@@ -141,7 +141,7 @@ fn of_step<T>(list: &[(i64, T)], step: i64) -> Option<&T> {
 }
 
 impl Report {
-    /// Reads the result of [`sql`].
+    /// Reads the result of [`sql()`].
     ///
     /// # Errors
     /// When the result is not that of the statement.
