@@ -1,7 +1,8 @@
-"""Measures the requests of every view over a busy day, or those of metrics over pods that come and go.
+"""Measures the requests of every view over a busy day, of metrics over pods that come and go, or of analytics over months.
 
     python bench/busy_day.py FOLDER BINARY [BINARY ...] [--events 10000000] [--compare] [--only lookup 'outliers*']
     python bench/busy_day.py FOLDER BINARY [BINARY ...] --series 200000 [--compare]
+    python bench/busy_day.py FOLDER BINARY [BINARY ...] --product [--hours 2184] [--compare] [--erase]
 
 The first binary stores the day in FOLDER, where it stays. Each case starts a node on a new copy, so
 it gains nothing from another case or run. It runs once, and again with the range moved by 30 s.
@@ -13,9 +14,9 @@ import fcntl
 import json
 import statistics
 import sys
+import tempfile
 import time
 from collections.abc import Iterator
-import tempfile
 from contextlib import ExitStack, suppress
 from fnmatch import fnmatch
 from pathlib import Path
@@ -23,12 +24,13 @@ from typing import Any
 from urllib.error import HTTPError
 
 from bucket import serve_bucket
-from busy import cases, clickhouse, events, folder, pods
+from busy import cases, clickhouse, events, folder, pods, questions
 from busy.client import Case, Client, iso
 from metrics import TARGET
 from node import Server, serve
 
-DEFAULTS = {"events": 10_000_000, "timed_ids": False, "series": 0, "hours": 8, "scrape_s": 60, "seed": 1}
+DEFAULTS = {"events": 10_000_000, "timed_ids": False, "product": False, "series": 0, "hours": 8, "scrape_s": 60, "seed": 1}
+QUARTER_HOURS = 13 * 7 * 24
 SCAN_EVENTS = 10_000_000
 # A range that ends now does not start at a round time.
 SHIFTS_S = (7, 37)
@@ -41,7 +43,10 @@ def attempt(server: Server, case: Case, client: Client) -> Report:
     before_ms, began = server.cpu_ms(), time.monotonic()
     report: Report
     try:
-        report = {"status": "200", "check": case.check(case.run(client))}
+        result = case.run(client)
+        report = {"status": "200", "check": case.check(result)}
+        if case.figures:
+            report["figures"] = [float(figure) for figure in case.figures(result) if figure]
     except HTTPError as error:
         report = {"status": str(error.code), "error": error.read().decode(errors="replace")}
     except Exception as error:
@@ -99,6 +104,10 @@ def print_row(case: Case, runs: list[Report], other: Report, scan_s: float | Non
 
     first, again, last = runs[0], runs[1] if runs[1:] else {}, runs[-1]
     notes = list(dict.fromkeys(run.get("check") or run["error"] for run in runs))
+    if "figures" in first and "figures" in other:
+        notes.append("equal" if first["figures"] == other["figures"] else "DIFFERENT")
+    if runs[2:]:
+        notes.append(f"after an erasure: {seconds(last)}")
     if "error" in other:
         notes.append(f"other: {other['error']}")
     figures = [seconds(first), seconds(again), seconds(first, "wall_s"), last.get("peak_mib", "-")]
@@ -110,8 +119,9 @@ def open_day(options: argparse.Namespace) -> Report:
     given = {name: value for name in DEFAULTS if (value := getattr(options, name)) is not None}
     path = options.folder / "day.json"
     if not path.exists():
-        folder.store(options.folder, options.binaries[0], DEFAULTS | ({} if options.series else {"hours": events.HOURS}) | given)
-    day: Report = json.loads(path.read_text())
+        length = {} if options.series else {"hours": QUARTER_HOURS if options.product else events.HOURS}
+        folder.store(options.folder, options.binaries[0], DEFAULTS | length | given)
+    day: Report = DEFAULTS | json.loads(path.read_text())
     for name, value in (given | {"folder": str(options.folder)}).items():
         if day[name] != value:
             sys.exit(f"{path} has {name} = {day[name]}, not {value}; name a new folder")
@@ -121,7 +131,7 @@ def open_day(options: argparse.Namespace) -> Report:
 
 
 def select(day: Report, patterns: list[str]) -> list[Case]:
-    known = pods.cases(day["scrape_s"]) if day["series"] else cases.cases(day["from_s"])
+    known = pods.cases(day["scrape_s"]) if day["series"] else questions.cases() if day["product"] else cases.cases(day["from_s"])
     selected: dict[str, Case] = {}
     for pattern in patterns:
         if not (found := {case.name: case for case in known if fnmatch(case.name, pattern) or pattern == case.kind}):
@@ -150,7 +160,11 @@ def measure_all(options: argparse.Namespace, binary: str, day: Report, selected:
             if is_cold:
                 folder.remove(data / "lake-cache")
             with serve(binary, data, settings + ["lake.state_interval=1h"] * is_cold) as node:
-                yield case, measure(node, case, day, options)
+                runs = measure(node, case, day, options)
+                if options.erase:
+                    folder.erase_user(node)
+                    runs.append(measure(node, case, day, options)[0])
+                yield case, runs
 
 
 def run(options: argparse.Namespace) -> None:
@@ -162,7 +176,7 @@ def run(options: argparse.Namespace) -> None:
         if other_us := folder.store_other(options.folder, day, options.programs):
             about["other_cpu_us_per_event"] = other_us
             print(f"VictoriaMetrics took {other_us} µs for each, so the ratio is {day['cpu_us_per_event'] / other_us:.1f}")
-        scan_s = None if day["series"] else measure_scan(options, day)
+        scan_s = None if day["series"] or day["product"] else measure_scan(options, day)
         others = {case.name: measure_other(options, case, day) for case in selected}
     for binary in options.binaries:
         print(f"\n{binary}")
@@ -198,6 +212,7 @@ if __name__ == "__main__":
     parser.add_argument("--as-stored", action="store_true", help="skips each binary's `lake maintain`")
     parser.add_argument("--cold", action="store_true", help="starts with empty caches on disk, and prepares nothing")
     parser.add_argument("--bucket", action="store_true", help="reads from the delayed bucket, with empty caches")
+    parser.add_argument("--erase", action="store_true", help="runs each case once more, after a user was deleted")
     parser.add_argument("--environment", default="", help="chooses it in the views; the spans and lines are in `production`")
     parser.add_argument("--set", action="append", default=[], metavar="SETTING=VALUE", help="for the measured nodes")
     parser.add_argument("--timeout", type=float, default=150, help="seconds to wait for a response")
@@ -206,8 +221,9 @@ if __name__ == "__main__":
     new = parser.add_argument_group("a new day", f"defaults: {DEFAULTS}")
     new.add_argument("--events", type=int, help="approximate, and at least 34 000")
     new.add_argument("--timed-ids", action="store_true", default=None, help="trace ids begin with their time, as X-Ray's do")
+    new.add_argument("--product", action="store_true", default=None, help="stores the analytics of a product instead")
     new.add_argument("--series", type=int, help="stores metrics instead, with about this many series in all")
-    new.add_argument("--hours", type=int, help="23 for events")
+    new.add_argument("--hours", type=int, help="23 for events, and 13 weeks for a product")
     new.add_argument("--scrape-s", type=int, help="seconds between the points of a series")
     new.add_argument("--seed", type=int)
     main(parser.parse_args())

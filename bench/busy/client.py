@@ -83,6 +83,8 @@ class Case:
     clickhouse: str = ""
     # The result is a ranking, and its first entry must have the expected text.
     is_ranked: bool = False
+    # The figures of a result, which must equal ClickHouse's column `n`.
+    figures: Callable[[Any], list[float]] | None = None
 
     def check(self, result: Any) -> str:
         if not self.is_ranked:

@@ -5,6 +5,7 @@ kept/       the node's data as it was stored, which no binary opens again
 prepared/   a copy that the binary under test has maintained, with the states of the built-in views
 node/       the copy that is being served: always here, because a lake has absolute paths
 other/      the data of ClickHouse or VictoriaMetrics
+truth.tsv   the events of a product with their true persons, for ClickHouse
 """
 
 import json
@@ -21,7 +22,7 @@ from typing import Any
 from metrics import HEADERS, Connection
 from node import Node, Server, serve, wait_until
 
-from busy import clickhouse, events, pods
+from busy import clickhouse, events, pods, product
 
 PATH_HEADERS = {"/v1/traces": HEADERS["otlp"], "/v1/logs": HEADERS["otlp"], "/api/v1/write": HEADERS["remote-write"]}
 QUIET_WAIT_MAX_S = 120
@@ -50,7 +51,8 @@ def ahead_settings(binary: str) -> list[str]:
 
 def maintain(node: Node) -> None:
     """Settles the files and waits for their states, which stay in the node's folder."""
-    node.run("lake", "maintain")
+    # One round rewrites only some of the files of an earlier release.
+    wait_until("the files are settled", lambda: b"\t0 added" in node.run("lake", "maintain").splitlines()[0])
     now_s = time.time()
     if ahead_settings(node.binary):
         wait_until("the views are prepared", lambda: node.metric("watershed_views_prepared_timestamp_seconds") > now_s, 2)
@@ -85,12 +87,16 @@ def send(server: Server, requests: Iterator[events.Request]) -> int:
     return total
 
 
+def delete(node: Node, rows: str) -> None:
+    # On a terminal, the command would ask for a confirmation.
+    command = [node.binary, "lake", "delete", "--tenant=default", rows, f"--endpoint={node.grpc_url}"]
+    subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=True)
+
+
 def empty_hot_tier(node: Node) -> None:
     """Archived events stay in the log for ten minutes of a node's life, unless a deletion removes them."""
     node.store([{"event_type": "log", "event_name": "marker", "actor_id": "marker"}])
-    # On a terminal, the command would ask for a confirmation.
-    command = [node.binary, "lake", "delete", "--tenant=default", "--actor=marker", f"--endpoint={node.grpc_url}"]
-    subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=True)
+    delete(node, "--actor=marker")
 
     def is_trimmed() -> bool:
         return all(shard["trimmed_seq"] == shard["tail_seq"] for shard in json.loads(node.call("/v1/status"))["shards"])
@@ -99,14 +105,18 @@ def empty_hot_tier(node: Node) -> None:
 
 
 def store(folder: Path, binary: str, day: dict[str, Any]) -> None:
-    # Files settle five minutes after the end of their hour.
-    to_s = (int(time.time()) - 360) // 3600 * 3600
+    # Files settle five minutes after the end of their hour or day.
+    period_s = product.DAY_S if day["product"] else 3600
+    to_s = (int(time.time()) - 360) // period_s * period_s
     day = day | {"from_s": to_s - 3600 * day["hours"], "to_s": to_s, "folder": str(folder)}
     for name in ["node", "kept", "other"]:
         remove(folder / name)
-    requests = (
-        pods.requests(day) if day["series"] else events.Day(day["seed"], day["timed_ids"]).requests(day["events"], day["from_s"], day["hours"])
-    )
+    if day["product"]:
+        requests = product.requests(day, folder / "truth.tsv")
+    elif day["series"]:
+        requests = pods.requests(day)
+    else:
+        requests = events.Day(day["seed"], day["timed_ids"]).requests(day["events"], day["from_s"], day["hours"])
     with serve(binary, folder / "node", [*settings_of(day), *ahead_settings(binary), "flush_interval=20s", "hot_retention=1s"]) as node:
         before_ms = node.cpu_ms()
         total = send(node, requests)
@@ -139,6 +149,8 @@ def store_other(folder: Path, day: dict[str, Any], programs: Path) -> float | No
             wait_until_quiet(server, 2)
             cpu_us = round((server.cpu_ms() - before_ms) * 1000 / total, 2)
             shut_down(server)
+    elif day["product"]:
+        clickhouse.store_product(other, folder / "truth.tsv")
     else:
         clickhouse.store(other, [folder / "kept" / path for path in day["paths"]])
     (other / "complete").write_text(json.dumps(cpu_us))
@@ -168,3 +180,10 @@ def move_to_bucket(binary: str, data: Path, target: Path, settings: list[str]) -
         node.run("backup", str(backup))
     subprocess.check_output([binary, "restore", backup, f"--data-dir={target}", *(f"--set={one}" for one in settings)])
     remove(backup)
+
+
+def erase_user(node: Node) -> None:
+    """Deletes the buyer with the most events, whose rows are in many files."""
+    busiest = "SELECT actor_id FROM events WHERE event_name = 'Purchase' GROUP BY 1 ORDER BY count(*) DESC, 1 LIMIT 1"
+    delete(node, f"--actor={node.sql(busiest)[0]['actor_id']}")
+    maintain(node)
