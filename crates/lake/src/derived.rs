@@ -13,6 +13,7 @@ use arrow::datatypes::{DataType, Field};
 use iceberg::spec::TableMetadata;
 use parquet::arrow::PARQUET_FIELD_ID_META_KEY;
 use parquet::file::metadata::{FileMetaData, KeyValue};
+use serde::de::DeserializeOwned;
 use watershed_grouping::FINGERPRINT_ATTRIBUTE;
 use watershed_schema::Column;
 
@@ -28,7 +29,10 @@ pub const FINGERPRINT_PATHS: [(Column, &str); 2] = [
     (Column::Attributes, FINGERPRINT_ATTRIBUTE),
     (Column::Data, "fingerprint"),
 ];
+/// Segment's calls have these values in their JSON too.
+pub(crate) const REPEATED: [Column; 3] = [Column::SessionId, Column::HttpPath, Column::HttpUrl];
 const FOOTER_KEY: &str = "watershed.derived";
+const REPEATS_KEY: &str = "watershed.repeats";
 /// Far from the ids of both our columns and those of other engines.
 const FIRST_ID: i32 = 500_000;
 const COLUMNS_MAX: u8 = 64;
@@ -75,9 +79,25 @@ pub(crate) enum Content {
     Abandoned,
 }
 
-/// The derived columns of a new file, in their order. Those of one column are adjacent.
+/// What is known of a function's results: their state and, unless they are stored, their hash.
+pub(crate) type Outcome = (Content, u128);
+
+/// A path that has the values of a real column in a sample. It is compared with that instead of stored.
+#[derive(Debug)]
+struct Repeat {
+    of: Column,
+    path: Derivation,
+    real: Column,
+}
+
+/// The derived columns of a new file.
 #[derive(Debug, Default)]
-pub(crate) struct Derived(Vec<(Column, Derivation)>);
+pub(crate) struct Derived {
+    /// In their order.
+    stored: Vec<(Column, Derivation)>,
+    /// Each has two places after those: that of the path, and that of the real column.
+    repeats: Vec<Repeat>,
+}
 
 impl Derived {
     /// ClickHouse refuses a file with an id above the highest of its table.
@@ -90,7 +110,7 @@ impl Derived {
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.0.len()
+        self.stored.len()
     }
 
     pub(crate) fn fields(&self) -> impl Iterator<Item = Field> {
@@ -101,24 +121,42 @@ impl Derived {
     }
 
     /// Names the complete columns. The name of an empty one could be a key that was erased.
-    pub(crate) fn footer_entry(&self, contents: &[Content]) -> Option<KeyValue> {
-        let all = self.0.iter().zip(FIRST_ID..).zip(contents);
-        let named = all.filter(|(((of, one), _), content)| match content {
+    pub(crate) fn footer_entries(&self, outcomes: &[Outcome]) -> [Option<KeyValue>; 2] {
+        let all = self.stored.iter().zip(FIRST_ID..).zip(outcomes);
+        let named = all.filter(|(((of, one), _), (content, _))| match content {
             Content::Empty => one.is_fingerprint(*of),
-            other => **other == Content::Complete,
+            other => *other == Content::Complete,
         });
-        let names = BTreeMap::from_iter(named.map(|(((of, one), id), _)| (id, one.name(*of))));
-        let json = serde_json::to_string(&names).ok();
-        (!names.is_empty()).then(|| KeyValue::new(FOOTER_KEY.to_owned(), json))
+        let names = named.map(|(((of, one), id), _)| (id.to_string(), one.name(*of)));
+        let pairs = outcomes.get(self.len()..).unwrap_or_default().chunks(2);
+        let equal = (self.repeats.iter().zip(pairs))
+            .filter(|(_, pair)| pair[0].0 == Content::Complete && pair[0] == pair[1])
+            .map(|(one, _)| (one.path.name(one.of), one.real.name().to_owned()));
+        let entry = |key: &str, all: BTreeMap<String, String>| {
+            (!all.is_empty())
+                .then(|| KeyValue::new(key.to_owned(), serde_json::to_string(&all).ok()))
+        };
+        [
+            entry(FOOTER_KEY, names.collect()),
+            entry(REPEATS_KEY, equal.collect()),
+        ]
     }
+}
+
+fn entry<T: DeserializeOwned + Default>(file: &FileMetaData, key: &str) -> T {
+    let mut entries = file.key_value_metadata().into_iter().flatten();
+    let entry = entries.find(|entry| entry.key == key);
+    (entry.and_then(|entry| serde_json::from_str(entry.value.as_ref()?).ok())).unwrap_or_default()
 }
 
 /// The names of a file's derived columns by field id.
 pub(crate) fn names(file: &FileMetaData) -> BTreeMap<i32, String> {
-    let mut entries = file.key_value_metadata().into_iter().flatten();
-    let entry = entries.find(|entry| entry.key == FOOTER_KEY);
-    let names = entry.and_then(|entry| serde_json::from_str(entry.value.as_ref()?).ok());
-    let mut names: BTreeMap<i32, String> = names.unwrap_or_default();
+    let mut names: BTreeMap<i32, String> = entry(file, FOOTER_KEY);
     names.retain(|_, name| Column::from_name(name).is_none());
     names
+}
+
+/// For the name of each path that equals a real column in all rows, the name of that column.
+pub(crate) fn repeats(file: &FileMetaData) -> BTreeMap<String, String> {
+    entry(file, REPEATS_KEY)
 }

@@ -8,7 +8,8 @@ use watershed_grouping::write_template;
 use watershed_schema::{Column, Kind};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::{COLUMNS_MAX, Derivation, Derived};
+use super::writer::outcome;
+use super::{COLUMNS_MAX, Content, Derivation, Derived, Outcome, Repeat};
 use crate::format::encoding::ALIKE;
 use crate::json_path;
 
@@ -69,20 +70,33 @@ impl Results {
 
 /// The functions that are worth a column, each with the rows in a thousand that have a value.
 #[derive(Default)]
-pub(crate) struct Choice(Vec<(Reverse<usize>, Column, Derivation)>);
+pub(crate) struct Choice {
+    all: Vec<(Reverse<usize>, Column, Derivation)>,
+    /// The real columns that a path may repeat.
+    real: Vec<(Column, Outcome)>,
+    repeats: Vec<Repeat>,
+}
 
 impl Choice {
     /// Adds the functions of a span's `data`, which every request needs.
     pub(crate) fn add_spans(&mut self) {
         let both = [Derivation::SpanKind, Derivation::SpanWeight];
-        (self.0).extend(both.map(|one| (Reverse(usize::MAX), Column::Data, one)));
+        self.all
+            .extend(both.map(|one| (Reverse(usize::MAX), Column::Data, one)));
     }
 
     /// Adds a path however rare it is.
     pub(crate) fn add_path(&mut self, column: Column, path: &str) {
         let path = Derivation::Path(path.to_owned());
-        self.0.retain(|(_, of, one)| (*of, one) != (column, &path));
-        self.0.push((Reverse(usize::MAX), column, path));
+        self.all
+            .retain(|(_, of, one)| (*of, one) != (column, &path));
+        self.all.push((Reverse(usize::MAX), column, path));
+    }
+
+    /// Adds a real column. It must come before the JSON.
+    pub(crate) fn add_real(&mut self, column: Column, sample: &[Option<String>]) {
+        let own = Some(outcome(None, sample)).filter(|own| own.0 == Content::Complete);
+        self.real.extend(own.map(|own| (column, own)));
     }
 
     pub(crate) fn add(&mut self, column: Column, sample: &[Option<String>]) {
@@ -108,20 +122,36 @@ impl Choice {
                 Derivation::LogTemplate => results.repeat(),
                 _ => results.are_cheap(),
             };
-            if is_cheap && results.rows * RARITY_MAX >= sample.len() {
-                let share = results.rows * 1_000 / sample.len();
-                self.0.push((Reverse(share), column, one));
+            if !is_cheap || results.rows * RARITY_MAX < sample.len() {
+                continue;
+            }
+            let own =
+                (!self.real.is_empty() && !results.are_few()).then(|| outcome(Some(&one), sample));
+            match self.real.iter().find(|(_, real)| Some(*real) == own) {
+                Some((real, _)) if self.repeats.len() < COLUMNS_MAX.into() => {
+                    self.repeats.push(Repeat {
+                        of: column,
+                        path: one,
+                        real: *real,
+                    });
+                }
+                _ => self
+                    .all
+                    .push((Reverse(results.rows * 1_000 / sample.len()), column, one)),
             }
         }
     }
 
     /// The most frequent ones.
     pub(crate) fn finish(mut self) -> Derived {
-        self.0.sort_by_key(|(share, ..)| *share);
-        self.0.truncate(COLUMNS_MAX.into());
-        let mut chosen = Vec::from_iter(self.0.into_iter().map(|(_, of, one)| (of, one)));
+        self.all.sort_by_key(|(share, ..)| *share);
+        self.all.truncate(COLUMNS_MAX.into());
+        let mut chosen = Vec::from_iter(self.all.into_iter().map(|(_, of, one)| (of, one)));
         chosen.sort_by_key(|(of, _)| of.id());
-        Derived(chosen)
+        Derived {
+            stored: chosen,
+            repeats: self.repeats,
+        }
     }
 }
 
@@ -158,7 +188,7 @@ mod tests {
         let mut choice = Choice::default();
         let sample = (0..1_000).map(|n| Some(document(n).to_string()));
         choice.add(column, &Vec::from_iter(sample));
-        let Derived(chosen) = choice.finish();
+        let chosen = choice.finish().stored;
         Vec::from_iter(chosen.iter().map(|(of, one)| one.name(*of)))
     }
 

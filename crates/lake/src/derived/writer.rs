@@ -1,5 +1,6 @@
 //! Computes and encodes the derived columns of one column, while that is written.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::sync::Arc;
 
@@ -9,8 +10,9 @@ use arrow::error::ArrowError;
 use watershed_grouping::write_template;
 use watershed_schema::Column;
 use watershed_traces::{span_kind, span_weight};
+use xxhash_rust::xxh3::{xxh3_64, xxh3_128};
 
-use super::{Content, DERIVED_KEY, Derivation, Derived};
+use super::{Content, DERIVED_KEY, Derivation, Derived, Outcome};
 use crate::LakeError;
 use crate::format::leaf::{self, LeafChunk, LeafWriter};
 use crate::json_path::Paths;
@@ -25,38 +27,63 @@ pub(crate) struct Writer {
 }
 
 struct Output {
-    writer: LeafWriter,
+    /// `None` if the results are only compared.
+    writer: Option<LeafWriter>,
     /// Its place among the file's derived columns.
     place: usize,
-    content: Content,
+    outcome: Outcome,
 }
 
 /// A derived column of a row group.
 pub(crate) struct Chunk {
     pub(crate) place: usize,
-    pub(crate) content: Content,
-    pub(crate) chunk: LeafChunk,
+    pub(crate) outcome: Outcome,
+    pub(crate) chunk: Option<LeafChunk>,
 }
 
 impl Derived {
-    /// Takes the writers of all derived columns.
+    /// Takes the writers of all stored columns.
     pub(crate) fn writers(&self, leaves: Vec<LeafWriter>) -> Vec<(Column, Writer)> {
-        let mut outputs = leaves.into_iter().zip(0..).map(|(writer, place)| Output {
-            writer,
-            place,
-            content: Content::Empty,
-        });
-        let of_column = |all: &[(Column, Derivation)]| {
-            let functions = Functions::new(all.iter().map(|(_, one)| one));
-            let columns = outputs.by_ref().take(all.len()).collect();
-            (all[0].0, Writer { functions, columns })
+        let stored = self.stored.iter().map(|(of, one)| (*of, Some(one)));
+        let compared =
+            (self.repeats.iter()).flat_map(|one| [(one.of, Some(&one.path)), (one.real, None)]);
+        let (mut leaves, mut all) = (leaves.into_iter(), BTreeMap::new());
+        for (place, (of, function)) in stored.chain(compared).enumerate() {
+            let (_, functions, columns) =
+                all.entry(of.id()).or_insert((of, Vec::new(), Vec::new()));
+            functions.push(function);
+            columns.push(Output {
+                writer: leaves.next(),
+                place,
+                outcome: Outcome::default(),
+            });
+        }
+        let writer = |(of, functions, columns): (Column, Vec<_>, _)| {
+            let functions = Functions::new(functions.into_iter());
+            (of, Writer { functions, columns })
         };
-        (self
-            .0
-            .chunk_by(|one, other| one.0 == other.0)
-            .map(of_column))
-        .collect()
+        all.into_values().map(writer).collect()
     }
+}
+
+/// The hash of one hash after another.
+pub(crate) fn chained(before: u128, next: u128) -> u128 {
+    xxh3_128([before, next].map(u128::to_le_bytes).as_flattened())
+}
+
+fn hashed(before: u128, results: &ArrayRef) -> u128 {
+    let hashes = results
+        .as_string::<i32>()
+        .iter()
+        .map(|text| xxh3_64(text.unwrap_or_default().as_bytes()));
+    hashes.fold(before, |before, next| chained(before, next.into()))
+}
+
+/// The outcome of a path in a sample. Without one, it is that of the texts themselves.
+pub(super) fn outcome(path: Option<&Derivation>, sample: &[Option<String>]) -> Outcome {
+    let texts = StringViewArray::from_iter(sample.iter().map(Option::as_deref));
+    let (results, content) = Functions::new([path].into_iter()).of(&texts).remove(0);
+    (content, hashed(0, &results))
 }
 
 impl Writer {
@@ -66,8 +93,11 @@ impl Writer {
         let values = values.as_string_view_opt().ok_or_else(no_text)?;
         let field = Field::new("", DataType::Utf8, true);
         for (column, (results, content)) in self.columns.iter_mut().zip(self.functions.of(values)) {
-            column.content = column.content.max(content);
-            leaf::write(std::slice::from_mut(&mut column.writer), &field, &results)?;
+            column.outcome.0 = column.outcome.0.max(content);
+            match &mut column.writer {
+                Some(writer) => leaf::write(std::slice::from_mut(writer), &field, &results)?,
+                None => column.outcome.1 = hashed(column.outcome.1, &results),
+            }
         }
         Ok(())
     }
@@ -76,8 +106,8 @@ impl Writer {
         let close = |column: Output| {
             Ok(Chunk {
                 place: column.place,
-                content: column.content,
-                chunk: column.writer.close()?,
+                outcome: column.outcome,
+                chunk: column.writer.map(LeafWriter::close).transpose()?,
             })
         };
         self.columns.into_iter().map(close).collect()
@@ -98,7 +128,8 @@ enum Function {
 }
 
 impl Functions {
-    fn new<'a>(all: impl Iterator<Item = &'a Derivation>) -> Self {
+    /// `None` is the object that a path with the text itself as its value would give.
+    fn new<'a>(all: impl Iterator<Item = Option<&'a Derivation>>) -> Self {
         let mut paths = Vec::<String>::new();
         let mut member = |key: &str, path: &str| {
             let number = paths.iter().position(|known| known == path);
@@ -108,8 +139,12 @@ impl Functions {
             });
             (format!("\"{key}\":"), number)
         };
-        let function = |one: &Derivation| match one {
-            Derivation::Path(path) => {
+        let function = |one: Option<&Derivation>| match one {
+            None => Function::Text(|text, out| {
+                let quoted = text.and_then(|text| serde_json::to_string(text).ok());
+                quoted.is_some_and(|quoted| write!(out, "{{\"{DERIVED_KEY}\":{quoted}}}").is_ok())
+            }),
+            Some(Derivation::Path(path)) => {
                 let mut members = vec![member(DERIVED_KEY, path)];
                 let lower = path.to_ascii_lowercase();
                 if lower != *path {
@@ -117,14 +152,14 @@ impl Functions {
                 }
                 Function::Object(members)
             }
-            Derivation::SpanKind => Function::Text(|data, out| {
+            Some(Derivation::SpanKind) => Function::Text(|data, out| {
                 out.push(char::from(b'0' + span_kind(data.unwrap_or_default())));
                 true
             }),
-            Derivation::SpanWeight => Function::Text(|data, out| {
+            Some(Derivation::SpanWeight) => Function::Text(|data, out| {
                 write!(out, "{}", span_weight(data.unwrap_or_default())).is_ok()
             }),
-            Derivation::LogTemplate => Function::Text(|message, out| {
+            Some(Derivation::LogTemplate) => Function::Text(|message, out| {
                 message.inspect(|text| write_template(text, out)).is_some()
             }),
         };
@@ -186,9 +221,38 @@ fn write_object(members: &[(String, usize)], values: &[Option<&str>], out: &mut 
 
 #[cfg(test)]
 mod tests {
-    use xxhash_rust::xxh3::xxh3_64;
-
     use super::*;
+
+    #[test]
+    fn path_is_named_as_a_repeat_only_if_all_rows_are_equal() {
+        let path = Derivation::Path("Id".to_owned());
+        let real = outcome(None, &[Some("a".to_owned()), None]);
+        let derived = Derived {
+            stored: Vec::new(),
+            repeats: vec![super::super::Repeat {
+                of: Column::Context,
+                path: path.clone(),
+                real: Column::SessionId,
+            }],
+        };
+        for (first, second, is_named) in [
+            (r#"{"Id":"a"}"#, "{}", true),
+            (r#"{"Id":"b"}"#, "{}", false),
+            ("{}", r#"{"Id":"a"}"#, false),
+            (r#"{"Id":"a"}"#, r#"{"id":"a"}"#, false),
+            (r#"{"Id":["a"]}"#, "{}", false),
+        ] {
+            let own = outcome(
+                Some(&path),
+                &[first, second].map(|json| Some(json.to_owned())),
+            );
+            assert_eq!(
+                derived.footer_entries(&[own, real])[1].is_some(),
+                is_named,
+                "{first} {second}"
+            );
+        }
+    }
 
     /// Stored files have these results. If one changes, raise the version in its name.
     #[test]
@@ -217,7 +281,9 @@ mod tests {
             Derivation::SpanWeight,
             Derivation::LogTemplate,
         ] {
-            let (results, _) = Functions::new([&one].into_iter()).of(&texts).remove(0);
+            let (results, _) = Functions::new([Some(&one)].into_iter())
+                .of(&texts)
+                .remove(0);
             let results = format!("{:?}", Vec::from_iter(results.as_string::<i32>()));
             let digest = xxh3_64(results.as_bytes());
             digests.push(format!("{} {digest:x}", one.name(Column::Data)));

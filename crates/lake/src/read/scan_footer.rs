@@ -5,8 +5,10 @@
 //! Files of earlier releases have all columns, mostly empty. Readers treat a missing column as null, and
 //! column chunks have absolute offsets, so a footer without them describes the same rows in a tenth
 //! of the memory. Its Arrow schema also marks the string columns to read as dictionaries,
-//! and those with one value in all rows, which need not be read at all, and it has the time bounds.
+//! and those with one value in all rows, which need not be read at all, and it has the time bounds,
+//! and under the name of each path that repeats a real column, the name of that.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema};
@@ -84,7 +86,11 @@ pub(super) fn reduce(
         file.version(),
         file.num_rows(),
         file.created_by().map(str::to_owned),
-        Some(values.chain([arrow_schema(&schema, &groups)?]).collect()),
+        Some(
+            values
+                .chain([arrow_schema(&schema, &groups, derived::repeats(file))?])
+                .collect(),
+        ),
         schema,
         file.column_orders()
             .map(|orders| select(orders.clone(), &kept)),
@@ -131,7 +137,11 @@ fn select_each<T>(groups: Vec<Vec<T>>, leaves: &[usize]) -> Vec<Vec<T>> {
         .collect()
 }
 
-fn arrow_schema(schema: &SchemaDescriptor, groups: &[RowGroupMetaData]) -> Result<KeyValue> {
+fn arrow_schema(
+    schema: &SchemaDescriptor,
+    groups: &[RowGroupMetaData],
+    repeats: BTreeMap<String, String>,
+) -> Result<KeyValue> {
     let mut fields = parquet_to_arrow_schema(schema, None)?.fields().to_vec();
     for (leaf, field) in fields.iter_mut().enumerate() {
         let column = Column::from_name(field.name());
@@ -158,7 +168,7 @@ fn arrow_schema(schema: &SchemaDescriptor, groups: &[RowGroupMetaData]) -> Resul
     let times = fields.iter().position(|field| *field == time.fields()[0]);
     let times = times.and_then(|leaf| bounds(groups, leaf));
     let times = times.map(|(first, last)| (TIME_BOUNDS_KEY.into(), format!("{first} {last}")));
-    let schema = Schema::new_with_metadata(fields, times.into_iter().collect());
+    let schema = Schema::new_with_metadata(fields, repeats.into_iter().chain(times).collect());
     let encoded = encode_arrow_schema(&schema);
     Ok(KeyValue::new(ARROW_SCHEMA_META_KEY.to_owned(), encoded))
 }

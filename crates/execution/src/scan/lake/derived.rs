@@ -38,7 +38,12 @@ pub(crate) fn of(expr: &Expr) -> Option<(Column, Derivation)> {
 pub(super) fn substitute(expr: Expr, file: &Schema) -> Result<Expr> {
     let substituted = expr.transform_up(|part| {
         let found = of(&part).and_then(|(column, derivation)| {
-            let (index, field) = file.fields().find(&derivation.name(column))?;
+            let name = derivation.name(column);
+            let is_text = (part.downcast_ref::<ScalarFunctionExpr>())
+                .is_some_and(|call| ["json_get", "json_extract"].contains(&call.name()));
+            let real = file.metadata().get(&name).filter(|_| is_text);
+            let (index, field) = file.fields().find(real.unwrap_or(&name))?;
+            let derivation = real.is_none().then_some(derivation);
             runtime::applies(Optimization::DerivedColumns).then_some((derivation, index, field))
         });
         let Some((derivation, index, field)) = found else {
@@ -49,14 +54,14 @@ pub(super) fn substitute(expr: Expr, file: &Schema) -> Result<Expr> {
             text = cast(text, DataType::Utf8);
         }
         Ok(Transformed::yes(match derivation {
-            Derivation::Path(_) => {
+            Some(Derivation::Path(_)) => {
                 let rest = part.children().into_iter().skip(2).cloned();
                 let arguments = [text, lit(DERIVED_KEY)].into_iter().chain(rest).collect();
                 part.with_new_children(arguments)?
             }
-            Derivation::SpanKind => cast(text, DataType::Int64),
-            Derivation::SpanWeight => cast(text, DataType::Float64),
-            Derivation::LogTemplate => text,
+            Some(Derivation::SpanKind) => cast(text, DataType::Int64),
+            Some(Derivation::SpanWeight) => cast(text, DataType::Float64),
+            Some(Derivation::LogTemplate) | None => text,
         }))
     });
     Ok(substituted?.data)

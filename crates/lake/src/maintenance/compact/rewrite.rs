@@ -35,7 +35,8 @@ use super::slices::Slices;
 use super::source::{Batch, Chunks, Source};
 use super::target::Target;
 use crate::cache::filter_cache::Key;
-use crate::derived::{Content, Derived};
+use crate::derived::writer::chained;
+use crate::derived::{Derived, Outcome};
 use crate::format::checksums;
 use crate::format::encoding::{FileShape, Grade};
 use crate::format::leaf::LeafWriter;
@@ -210,10 +211,13 @@ impl<'a> Rewrite<'a> {
         let entries = [
             directory.footer_entry(),
             series.map_or(Ok(None), |series| series.finish(&mut file))?,
-            derived.footer_entry(&out.derived),
             Some(self.field_names(rows).footer_entry()),
         ];
-        for entry in entries.into_iter().flatten() {
+        for entry in entries
+            .into_iter()
+            .chain(derived.footer_entries(&out.derived))
+            .flatten()
+        {
             file.append_key_value_metadata(entry);
         }
         let footer = file.close()?;
@@ -345,10 +349,16 @@ impl<'a> Rewrite<'a> {
             out.send().await?;
         }
         derived.sort_by_key(|column| column.place);
-        out.derived.resize(derived.len(), Content::Empty);
+        out.derived.resize(derived.len(), Outcome::default());
         for column in derived {
-            out.derived[column.place] = column.content.max(out.derived[column.place]);
-            column.chunk.append_to_row_group(&mut group)?;
+            let (content, hash) = &mut out.derived[column.place];
+            (*content, *hash) = (
+                column.outcome.0.max(*content),
+                chained(*hash, column.outcome.1),
+            );
+            if let Some(chunk) = column.chunk {
+                chunk.append_to_row_group(&mut group)?;
+            }
         }
         group.close()?;
         Ok(found)
@@ -438,7 +448,7 @@ struct Out {
     bytes: u64,
     checksums: checksums::Writer,
     nans: HashMap<i32, u64>,
-    derived: Vec<Content>,
+    derived: Vec<Outcome>,
     decoded_bytes_peak: usize,
 }
 

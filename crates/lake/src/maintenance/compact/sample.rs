@@ -9,7 +9,7 @@ use super::reader::Reader;
 use super::source::{Batch, Chunks, Source};
 use super::target::Target;
 use crate::derived::choice::{self, Choice};
-use crate::derived::{Derived, FINGERPRINT_PATHS};
+use crate::derived::{Derived, FINGERPRINT_PATHS, REPEATED};
 use crate::storage::Files;
 use crate::{LakeError, schema};
 
@@ -34,7 +34,10 @@ pub(super) async fn derived(
     let spans = Some(EventType::Trace.as_str().as_bytes());
     let has_spans = |source: &Source| source.only_value(schema::id(Column::EventType)) == spans;
     let (inputs, mut choice) = (spread(sources), Choice::default());
-    for column in choice::columns() {
+    let has_calls = [Column::AnonymousId, Column::Context]
+        .into_iter()
+        .all(|one| to.has(one));
+    for column in (REPEATED.into_iter().filter(|_| has_calls)).chain(choice::columns()) {
         match field(column) {
             Some(_) if column == Column::Data && sources.iter().all(has_spans) => {
                 choice.add_spans();
@@ -43,7 +46,11 @@ pub(super) async fn derived(
                 let ids = [field.0];
                 let chunks = try_join_all(inputs.iter().map(|source| source.fetch(&ids))).await?;
                 let _turn = files.turns().next().await;
-                choice.add(column, &read(&inputs, &chunks, field)?);
+                let sample = read(&inputs, &chunks, field)?;
+                match REPEATED.contains(&column) {
+                    true => choice.add_real(column, &sample),
+                    false => choice.add(column, &sample),
+                }
             }
             None => {}
         }

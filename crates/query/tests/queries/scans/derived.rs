@@ -273,3 +273,34 @@ async fn path_that_would_multiply_a_long_value_is_computed_instead() {
         max(length(attributes.aB)) AS c, max(length(attributes.ab)) AS d FROM events";
     assert_eq!(run(&table.engine(&[]), sql).await.unwrap(), ["20000"; 4]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn path_that_repeats_a_column_is_not_stored() {
+    for different in [None, Some(1), Some(ROWS - 1)] {
+        let table = Table::of("page", ROWS, |n, row| {
+            let session = format!("sëssion \"{}\"", n % 100);
+            row.str(Column::AnonymousId, "a");
+            if n % 9 > 0 {
+                let own = if Some(n) == different {
+                    "other"
+                } else {
+                    &session
+                };
+                row.str(Column::SessionId, own);
+                row.json(
+                    Column::Context,
+                    &serde_json::json!({ "sessionId": session }).to_string(),
+                );
+            }
+        });
+        let table = table.await.unchecked().await;
+        let sql = "SELECT context['sessionId'] FROM events ORDER BY timestamp";
+        let expected = run(&table.engine(&[DerivedColumns]), sql).await.unwrap();
+        assert_eq!(run(&table.engine(&[]), sql).await.unwrap(), expected);
+        if different.is_none() {
+            assert_eq!(table.derived().await, [""; 0]);
+            table.destroy(&[Column::Context]).await;
+            assert_eq!(run(&table.engine(&[]), sql).await.unwrap(), expected);
+        }
+    }
+}
