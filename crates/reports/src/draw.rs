@@ -34,6 +34,12 @@ const SLICE_ROWS_PER_RUN: u64 = 32;
 /// It takes runs only if one of this many events meets its condition. A tenth of them then fills
 /// more than the gap between two runs.
 const DENSE: u64 = 16;
+/// A range of trace ids has this many times the wanted events, so that few of those share a trace,
+const RANGE_EVENTS: f64 = 64.0;
+/// unless that is more than this share of the ids, which is within one page of a slice.
+const RANGE_SHARE_MAX: f64 = 0.125;
+/// Random ids have this many different first two digits.
+const PREFIXES: usize = 256;
 const PRIME: u32 = 2_147_483_647;
 /// The time from a sampled span within which the spans above and below it are sought.
 pub(crate) const NEAR_US: i64 = 300_000_000;
@@ -48,6 +54,8 @@ pub(crate) struct Drawn {
     pub(crate) kept: f64,
     /// All events that meet the condition.
     pub(crate) events: u64,
+    /// The first trace id beyond the share, if that is a range of them.
+    before_trace: Option<String>,
 }
 
 /// The number of events that meet a condition, as far as a first sample tells it.
@@ -65,6 +73,7 @@ enum Size {
 #[derive(Deserialize)]
 struct Count {
     events: u64,
+    prefix: Option<String>,
 }
 
 /// The estimate for all events of a figure of their `share`.
@@ -84,8 +93,10 @@ pub(crate) fn rounded(estimate: f64) -> usize {
 impl Drawn {
     /// The SQL condition for the part `kept`. It is a hash of the position, so a link gives the same result again.
     pub(crate) fn thinning(&self) -> String {
+        let range = (self.before_trace.iter()).map(|end| format!("trace_id < '{end}' AND "));
         format!(
-            "_seq % {PRIME} * 1327217885 % {PRIME} < {}",
+            "{}_seq % {PRIME} * 1327217885 % {PRIME} < {}",
+            String::from_iter(range),
             (f64::from(PRIME) * self.kept).ceil()
         )
     }
@@ -141,26 +152,100 @@ impl Reader {
             share,
             kept: (wanted as f64 / read as f64).min(1.0),
             events,
+            before_trace: None,
         })
     }
 
-    /// About `wanted` events that meet an SQL condition, chosen one by one among all of them.
+    /// About `wanted` events that meet an SQL condition, chosen among all of them, and whether their
+    /// trace ids are random.
     #[boxed]
     pub(crate) async fn draw_whole(
         &self,
         condition: &str,
         wanted: u64,
-    ) -> Result<Drawn, QueryError> {
-        Ok(self.whole(self.count(condition).await?, wanted))
+    ) -> Result<(Drawn, bool), QueryError> {
+        let is_hexadecimal = |prefix: &str| {
+            prefix.len() == 2 && prefix.bytes().all(|it| b"0123456789abcdef".contains(&it))
+        };
+        let all = self.select::<Count>(format!(
+            "SELECT CASE WHEN ascii(trace_id) < 128 AND ascii(substr(trace_id, 2)) < 128 THEN left(trace_id, 2) END AS prefix,
+               count(*) AS events FROM events WHERE {condition} GROUP BY 1"
+        ));
+        let all = all.await?;
+        let events = all.iter().map(|one| one.events).sum();
+        let mean = events as f64 / PREFIXES as f64;
+        // Ids that begin with a time or with zeros share a prefix.
+        let are_random = all.iter().all(|one| {
+            one.prefix.as_deref().is_some_and(is_hexadecimal)
+                && one.events as f64 <= 3.0 * mean + 8.0 * mean.sqrt()
+        });
+        Ok((
+            self.among_all(condition, events, wanted, are_random)
+                .await?,
+            are_random,
+        ))
     }
 
-    /// The same from runs, with their number, if the events are many and dense.
+    /// From one range of trace ids, if those may be random and it has its share of the events.
+    async fn among_all(
+        &self,
+        condition: &str,
+        events: u64,
+        wanted: u64,
+        may_be_random: bool,
+    ) -> Result<Drawn, QueryError> {
+        let whole = self.whole(events, wanted);
+        let share = (RANGE_EVENTS * whole.kept).min(RANGE_SHARE_MAX);
+        if !may_be_random || whole.kept > share {
+            return Ok(whole);
+        }
+        let end = format!("{:08x}", rounded(share * f64::from(u32::MAX)));
+        let found = self
+            .count(&format!("{condition} AND trace_id < '{end}'"))
+            .await? as f64;
+        // The events of a trace come together, so the count varies more than that of single ones.
+        let expected = share * events as f64;
+        if (found - expected).abs() > (10.0 * expected.sqrt()).min(expected / 5.0) {
+            return Ok(whole);
+        }
+        Ok(Drawn {
+            share,
+            kept: (wanted as f64 / found).min(1.0),
+            before_trace: Some(end),
+            ..whole
+        })
+    }
+
+    /// The same for events that only serve as a comparison. If they are many and dense and it `may_estimate`,
+    /// they are not counted. Returns whether that was so, and the number of runs if they come from those.
     #[boxed]
-    pub(crate) async fn draw_runs(
+    pub(crate) async fn draw_others(
         &self,
         condition: &str,
         wanted: u64,
-    ) -> Result<Option<(Drawn, usize)>, QueryError> {
+        may_estimate: bool,
+        may_be_random: bool,
+    ) -> Result<(Drawn, bool, Option<usize>), QueryError> {
+        if may_estimate
+            && let Some((drawn, runs)) = self.draw_dense(condition, wanted, may_be_random).await?
+        {
+            return Ok((drawn, true, runs));
+        }
+        let events = self.count(condition).await?;
+        Ok((
+            self.among_all(condition, events, wanted, may_be_random)
+                .await?,
+            false,
+            None,
+        ))
+    }
+
+    async fn draw_dense(
+        &self,
+        condition: &str,
+        wanted: u64,
+        may_be_random: bool,
+    ) -> Result<Option<(Drawn, Option<usize>)>, QueryError> {
         let slice_rows = self.engine.slice_rows();
         let events = match self.size(condition).await? {
             Size::Common(events) => events,
@@ -170,6 +255,12 @@ impl Reader {
         let read = (2 * wanted).max(slice_rows / READ_FRACTION_MIN);
         if events <= read {
             return Ok(None);
+        }
+        let in_range = self
+            .among_all(condition, events, wanted, may_be_random)
+            .await?;
+        if in_range.before_trace.is_some() {
+            return Ok(Some((in_range, None)));
         }
         let runs = slice_rows
             .div_ceil(SLICE_ROWS_PER_RUN)
@@ -182,9 +273,10 @@ impl Reader {
             share,
             kept: wanted as f64 / found as f64,
             events: scaled(found, share),
+            before_trace: None,
         };
         // With fewer, the first sample has met a burst.
-        Ok((found >= wanted).then_some((drawn, runs)))
+        Ok((found >= wanted).then_some((drawn, Some(runs))))
     }
 
     fn whole(&self, events: u64, wanted: u64) -> Drawn {
@@ -193,6 +285,7 @@ impl Reader {
             share: 1.0,
             kept: (wanted as f64 / events as f64).min(1.0),
             events,
+            before_trace: None,
         }
     }
 

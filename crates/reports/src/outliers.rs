@@ -20,7 +20,7 @@ use clusters::Clusters;
 use descendants::Tops;
 pub use rank::{Difference, Share};
 
-/// Each event that is chosen by itself costs a page of every column.
+/// An event may cost a page of every column.
 const SAMPLE_EVENTS: u64 = 500;
 /// Below this score, a field is alike.
 const SCORE_MIN: f64 = 0.01;
@@ -57,19 +57,13 @@ impl Reader {
         let is_chosen = search_condition(chosen, &Labels::new())?;
         let sides = ["", " IS NOT TRUE"].map(|test| format!("{all} AND ({is_chosen}){test}"));
         // Runs would miss a cause that lasts a minute.
-        let inside = self.draw_whole(&sides[0], SAMPLE_EVENTS).await?;
-        let in_runs = match may_estimate {
-            true => self.draw_runs(&sides[1], SAMPLE_EVENTS).await?,
-            false => None,
-        };
-        let (outside, runs) = match in_runs {
-            Some((drawn, runs)) => (drawn, Some(runs)),
-            None => (self.draw_whole(&sides[1], SAMPLE_EVENTS).await?, None),
-        };
+        let (inside, are_random) = self.draw_whole(&sides[0], SAMPLE_EVENTS).await?;
+        let outside = self.draw_others(&sides[1], SAMPLE_EVENTS, may_estimate, are_random);
+        let (outside, is_estimate, runs) = outside.await?;
         let mut outliers = Outliers {
             total: inside.events + outside.events,
             selected: inside.events,
-            is_estimate: runs.is_some(),
+            is_estimate,
             ..Outliers::default()
         };
         if inside.events == 0 || outside.events == 0 {
