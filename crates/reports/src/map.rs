@@ -25,32 +25,41 @@ const EARLY_CALLERS: usize = 128;
 struct Spans {
     batches: Vec<RecordBatch>,
     memory: Reservation,
+    is_cut: bool,
 }
 
 impl Reader {
     /// The calls between services. Unless `is_exact`, those among many spans are estimated.
     #[boxed]
     pub async fn service_map(&self, scope: Scope, is_exact: bool) -> Result<Map, QueryError> {
-        if is_exact {
-            let mut all = self.clone();
-            all.engine = all.engine.with_all_rows();
-            return Box::pin(all.exact_map(&scope)).await;
+        if !is_exact && let Some(map) = Box::pin(self.estimated_map(&scope)).await? {
+            return Ok(map);
         }
+        let mut all = self.clone();
+        all.engine = all.engine.with_all_rows();
+        Box::pin(all.exact_map(&scope)).await
+    }
+
+    /// `None` if its traces are so long that a limit has cut a sample.
+    async fn estimated_map(&self, scope: &Scope) -> Result<Option<Map>, QueryError> {
         let drawn = self.draw(&scope.condition(), SPANS_MAX).await?;
         let (sample, mut first) = (Sample::new(drawn.share, drawn.kept), Spans::new(self));
-        first.read(&drawn.reader, &sample.sql(&scope), None).await?;
+        first.read(&drawn.reader, &sample.sql(scope), None).await?;
+        if first.is_cut {
+            return Ok(None);
+        }
         if sample.share() >= 1.0 {
             let mut all = Exact::default();
             first.with(|table| all.add(table))?;
-            return Ok(all.edges.map(1.0));
+            return Ok(Some(all.edges.map(1.0)));
         }
-        let weights = Box::pin(self.add_callers(&scope, &mut first, false)).await?;
-        let totals = Strata::totals_sql(&CALLS.of_scope(&scope, None), &scope);
+        let weights = Box::pin(self.add_callers(scope, &mut first, false)).await?;
+        let totals = Strata::totals_sql(&CALLS.of_scope(scope, None), scope);
         let (totals, table): (Vec<Total>, _) = (self.select(totals).await?, first.table()?);
         let mut picks = Vec::<Pick>::new();
         let mut strata = request::compute(|| Strata::new(&totals, sample.share(), &table));
         let (mut second, mut more_weights) = (Spans::new(self), Weights::default());
-        if let Some(statement) = strata.picks_sql(&scope) {
+        if let Some(statement) = strata.picks_sql(scope) {
             picks = self.select(statement).await?;
         }
         let traces =
@@ -67,13 +76,16 @@ impl Reader {
         if !traces.is_empty() {
             let picked = self.within(Subset::Traces(traces));
             second
-                .read(&picked, &Sample::new(1.0, 1.0).sql(&scope), None)
+                .read(&picked, &Sample::new(1.0, 1.0).sql(scope), None)
                 .await?;
-            more_weights = Box::pin(self.add_callers(&scope, &mut second, true)).await?;
+            more_weights = Box::pin(self.add_callers(scope, &mut second, true)).await?;
+        }
+        if first.is_cut || second.is_cut {
+            return Ok(None);
         }
         let more = second.table()?;
         let edges = request::compute(|| strata.edges([(&table, &weights), (&more, &more_weights)]));
-        Ok(edges.map(sample.share()))
+        Ok(Some(edges.map(sample.share())))
     }
 
     /// Adds the callers that a sample lacks: those near their calls, and some producers from the whole range.
@@ -85,7 +97,8 @@ impl Reader {
         seeks_all: bool,
     ) -> Result<Weights, QueryError> {
         let mut missing = spans.with(Sample::missing_callers)?;
-        if missing.is_empty() {
+        spans.is_cut |= missing.len() as u64 >= SPANS_MAX;
+        if missing.is_empty() || spans.is_cut {
             return Ok(Weights::default());
         }
         let near = missing.iter().map(|caller| TracePart {
@@ -153,6 +166,7 @@ impl Spans {
         Self {
             batches: Vec::new(),
             memory: reader.engine.memory().empty(Purpose::Query),
+            is_cut: false,
         }
     }
 
@@ -169,8 +183,11 @@ impl Spans {
         only: Option<&[Caller]>,
     ) -> Result<(), QueryError> {
         let ids = only.map(ids_of);
-        let mut batches = reader.batches(sql).await?;
+        let rows_max = only.map_or(Sample::SPANS_READ_MAX, |_| Sample::CALLERS_READ_MAX);
+        let (mut batches, mut rows) = (reader.batches(sql).await?, 0);
         while let Some(mut batch) = batches.try_next().await? {
+            rows += batch.num_rows() as u64;
+            self.is_cut |= rows >= rows_max;
             if let Some(ids) = &ids {
                 batch = with_ids(&batch, ids).map_err(QueryError::internal)?;
             }

@@ -91,6 +91,11 @@ pub struct Caller {
 }
 
 impl Sample {
+    /// The most rows of [`Sample::sql`].
+    pub const SPANS_READ_MAX: u64 = 3 * SPANS_MAX;
+    /// The most rows of [`Sample::callers_sql`].
+    pub const CALLERS_READ_MAX: u64 = 10 * SPANS_MAX;
+
     /// The statement for [`Sample::of`].
     #[must_use]
     pub fn count_sql(scope: &Scope) -> String {
@@ -125,7 +130,7 @@ impl Sample {
             "SELECT span_id, {columns}, called_host AS host FROM events WHERE {condition} LIMIT {limit}",
             columns = Event::COLUMNS,
             condition = scope.condition(),
-            limit = 10 * SPANS_MAX
+            limit = Self::CALLERS_READ_MAX
         )
     }
 
@@ -158,7 +163,7 @@ impl Sample {
         sql!(
             "{all} LIMIT {limit}",
             all = self.unlimited_sql(scope),
-            limit = 3 * SPANS_MAX
+            limit = Self::SPANS_READ_MAX
         )
     }
 

@@ -282,3 +282,31 @@ fn random_port_of_a_client_is_no_cause() {
     assert_eq!(found["different"][0]["field"], "attributes.pool");
     assert!(!found.to_string().contains(".port"), "{found}");
 }
+
+mod long {
+    use super::*;
+
+    #[tokio::test]
+    async fn map_is_exact_if_a_sample_would_be_cut() {
+        const CALLS: i64 = 160_000;
+        let shop = Shop::new(4_096, &[FLUSHING]);
+        let visit = &shop.visits(1..2)[0];
+        let call = |n: i64| {
+            let ids = [2 * n, 2 * n + 1].map(|id| format!("{:016x}", id + 1));
+            let [mut client, mut server] = [("job", 3), ("api", 2)]
+                .map(|(name, kind)| span(visit, name, [0, -1], kind, json!({})));
+            (client["span_id"], server["parent_id"], server["span_id"]) =
+                (json!(ids[0]), json!(ids[0]), json!(ids[1]));
+            (client["id"], server["id"]) = (json!(ids[0]), json!(ids[1]));
+            [client, server]
+        };
+        shop.store_settled((0..CALLS).flat_map(call).collect())
+            .await;
+        let map = shop.json("/v1/services/map?$day");
+        assert_eq!(
+            [&map["share"], &map["edges"][0]["calls"]],
+            [&json!(1.0), &json!(CALLS)],
+            "{map}"
+        );
+    }
+}
