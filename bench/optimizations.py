@@ -45,6 +45,7 @@ REQUESTS = {
     "manifest_counts": "SELECT count(*) FROM events",
     "time_buckets": "SELECT date_trunc('day', timestamp), count(*) FROM events_at('2200-01-01') GROUP BY 1 ORDER BY 1",
     "cached_states": "SELECT date_trunc('hour', timestamp), count(*) FROM events_at('2200-01-01') GROUP BY 1 ORDER BY 1",
+    "prepared_packs": f"SELECT person.plan, count(*) {LAKE} GROUP BY 1 ORDER BY 1",
     "file_constants": f"SELECT count(*) {LAKE} AND service_name = 'shop'",
     "dictionaries": f"SELECT count(*) {LAKE} AND regexp_like(lower(event_name), '^s.*p$')",
     "derived_columns": f"SELECT properties.plan, count(*) {LAKE} GROUP BY 1 ORDER BY 1",

@@ -16,14 +16,12 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::functions::checked_sum::CHECKED_SUM;
-use crate::functions::dates;
 use crate::functions::percentile::Percentile;
 use crate::functions::postgres::Call;
-use crate::functions::window_funnel::Form;
-use crate::functions::window_funnel::attempt::Rules;
-use crate::functions::{CohortRetention, CohortRule, Internal, WindowFunnel};
+use crate::functions::{Internal, dates};
 use crate::limits::bounded::Bounded;
 use crate::limits::bounded::window::OverWindow;
+use crate::packs::aggregate::Packer;
 use crate::persons::{HasPerson, Keys, LatestTraits, Links, PersonOf, PlanLinks, latest_traits};
 use crate::plans::Plan;
 use crate::upstream::aggregate_shortcuts::Plain;
@@ -55,8 +53,7 @@ enum Aggregate {
     Registered,
     OverWindow(Box<Self>),
     CheckedSum,
-    Funnel { rules: Rules, is_split: bool },
-    Cohort(CohortRule),
+    Packer(Packer),
     Percentile(f64),
     LatestTraits(Keys),
     Plain(Box<Self>),
@@ -145,10 +142,7 @@ impl Codec {
             }
             Aggregate::Plain(inner) => Arc::new(Plain(self.aggregate(name, *inner)?).into()),
             Aggregate::CheckedSum => Arc::clone(&CHECKED_SUM),
-            Aggregate::Funnel { rules, is_split } => {
-                Arc::new(WindowFunnel::attempt(rules, is_split).into())
-            }
-            Aggregate::Cohort(rule) => Arc::new(CohortRetention::with(rule).into()),
+            Aggregate::Packer(packer) => Arc::new(packer.into()),
             Aggregate::Percentile(part) => Arc::new(Percentile::at(part).into()),
             Aggregate::LatestTraits(keys) => Arc::new(latest_traits(keys)),
         })
@@ -162,17 +156,8 @@ impl Aggregate {
             Self::OverWindow(Box::new(Self::of(function)))
         } else if let Some(Plain(function)) = inner.downcast_ref() {
             Self::Plain(Box::new(Self::of(function)))
-        } else if let Some(&WindowFunnel {
-            form: Form::Attempt { rules, is_split },
-            ..
-        }) = inner.downcast_ref()
-        {
-            Self::Funnel { rules, is_split }
-        } else if let Some(&CohortRetention {
-            rule: Some(rule), ..
-        }) = inner.downcast_ref()
-        {
-            Self::Cohort(rule)
+        } else if let Some(packer) = inner.downcast_ref() {
+            Self::Packer(Packer::clone(packer))
         } else if let Some(&Percentile { part, .. }) = inner.downcast_ref() {
             Self::Percentile(f64::from_bits(part))
         } else if let Some(LatestTraits(keys)) = inner.downcast_ref() {

@@ -14,6 +14,7 @@ mod exact_sum;
 mod final_vitals;
 mod grouping;
 pub(crate) mod has_word;
+mod id_key;
 mod internal;
 mod json_get;
 pub mod json_syntax;
@@ -39,17 +40,19 @@ use datafusion::functions::math::signum;
 use datafusion::logical_expr::{AggregateUDF, ScalarUDF};
 use datafusion::prelude::SessionContext;
 
-pub use cohort_retention::{CohortRetention, CohortRule};
+use cohort_retention::CohortRetention;
+pub use cohort_retention::CohortRule;
 pub use grouping::{
     CALLED_HOST, CHOSEN_FINGERPRINT, EARLIER_FINGERPRINT, EARLIER_TEMPLATE, LOG_TEMPLATE,
     STATEMENT_TEMPLATE,
 };
+pub use id_key::ID_KEY;
 pub use internal::{Internal, map_values};
 pub use spans::{SPAN_KIND, SPAN_WEIGHT};
 use visitor::URL_PARAMETER;
 pub use visitor::{IS_CRAWLER, URL_HOST, URL_ROUTE, USER_AGENT};
 pub use watershed_pgtypes::zone;
-pub use window_funnel::WindowFunnel;
+pub(crate) use window_funnel::WindowFunnel;
 
 /// Text of a value inside a JSON text.
 pub static JSON_GET: LazyLock<Arc<ScalarUDF>> = LazyLock::new(|| Arc::new(json_get::text()));
@@ -65,9 +68,9 @@ pub static EXACT_SUM: LazyLock<Arc<AggregateUDF>> =
     LazyLock::new(|| Arc::new(exact_sum::function()));
 
 static WINDOW_FUNNEL: LazyLock<Arc<AggregateUDF>> =
-    LazyLock::new(|| Arc::new(WindowFunnel::for_sql().into()));
+    LazyLock::new(|| Arc::new(WindowFunnel::new().into()));
 static COHORT_RETENTION: LazyLock<Arc<AggregateUDF>> =
-    LazyLock::new(|| Arc::new(CohortRetention::for_sql().into()));
+    LazyLock::new(|| Arc::new(CohortRetention::new().into()));
 
 /// A session with DataFusion's functions and ours. It has no file formats: SQL cannot use them, and
 /// they enlarge the binary.
@@ -122,6 +125,7 @@ static SCALARS: LazyLock<Vec<Arc<ScalarUDF>>> = LazyLock::new(|| {
         &LOG_TEMPLATE,
         &STATEMENT_TEMPLATE,
         &CALLED_HOST,
+        &ID_KEY,
     ];
     let others = [
         has_word::function(),

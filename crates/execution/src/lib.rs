@@ -3,10 +3,10 @@
 //! Only `watershed-query` uses this crate. It plans statements from these parts, and exports the types
 //! that others need. Each module uses only those that are listed after it:
 //!
-//! * readers without a plan: `metrics`, `history`
+//! * readers without a plan: `metrics`, `history`, `timelines`
 //! * operators: `states`, `spill`, `optimizer`, `scan`
-//! * changes to DataFusion: `codec`, `persons`, `limits`, `upstream` (its defects), `messages`,
-//!   `functions`
+//! * changes to DataFusion: `codec`, `persons`, `packs`, `limits`, `upstream` (its defects),
+//!   `messages`, `functions`
 //! * shared by all: `runtime`, `plans`, `encode`, `error`, `optimization`, `progress`, `hot`,
 //!   `series_cache`, `frame`
 #![expect(
@@ -26,6 +26,7 @@ pub mod messages;
 pub mod metrics;
 pub mod optimization;
 pub mod optimizer;
+pub mod packs;
 pub mod persons;
 pub mod plans;
 pub mod progress;
@@ -34,6 +35,7 @@ pub mod scan;
 pub mod series_cache;
 pub mod spill;
 pub mod states;
+pub mod timelines;
 pub mod upstream;
 
 use error::{QueryError, SearchIncomplete};

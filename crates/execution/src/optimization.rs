@@ -52,6 +52,8 @@ optimizations! {
     FileConstants = "file_constants",
     /// An expression of a dictionary-encoded column is computed once for each value.
     Dictionaries = "dictionaries",
+    /// The timelines of persons are read from the packs of settled files.
+    PreparedPacks = "prepared_packs",
     /// JSON paths, log templates and the kinds of spans are read from the columns that files derive.
     DerivedColumns = "derived_columns",
     /// `count(DISTINCT …)` uses one set of hashes for all partitions.

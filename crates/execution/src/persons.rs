@@ -23,7 +23,7 @@ pub use links::{ID_BYTES_MAX, Links};
 pub(crate) use presence::HasPerson;
 pub use presence::PersonPresence;
 pub(crate) use traits::LatestTraits;
-pub use traits::{Keys, latest_traits};
+pub use traits::{Keys, TraitTexts, latest_traits};
 
 /// The links of one plan. They may be set after it is optimized, when it is known which it needs.
 pub type PlanLinks = Arc<OnceLock<Arc<Links>>>;

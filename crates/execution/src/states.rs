@@ -38,6 +38,7 @@ use crate::Optimization;
 use crate::plans::{self, Plan, with_inputs};
 use crate::runtime::{self, Scope};
 use crate::scan::lake::portable::LakeScan;
+use crate::spill::partial;
 use recipe::{Recipe, Step};
 
 pub use ahead::{Preparation, Records};
@@ -46,6 +47,13 @@ pub use in_use::{InUse, Use};
 
 /// Lets the partial aggregates of a finished plan take their rows of the lake from the cache.
 pub fn apply(plan: Plan, context: &TaskContext, in_use: Option<&InUse>) -> Result<Plan> {
+    let bounded = with_states(plan, context, in_use)?.transform_up(|node| {
+        Ok(partial::replace_packer(&node).map_or(Transformed::no(node), Transformed::yes))
+    });
+    Ok(bounded?.data)
+}
+
+fn with_states(plan: Plan, context: &TaskContext, in_use: Option<&InUse>) -> Result<Plan> {
     if Scope::current().is_spilling() || !runtime::is_on(Optimization::CachedStates) {
         return Ok(plan);
     }

@@ -14,6 +14,7 @@ use watershed_schema::{DAY_US, TenantId};
 use watershed_supervision::boxed;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::computed::packings::Packings;
 use crate::scan::events::Events;
 use crate::states::{Preparation, Records, Use};
 use crate::{Engine, ErrorKind, QueryError, session};
@@ -138,7 +139,7 @@ impl WorkAhead {
         Ok(all)
     }
 
-    /// A round for the statements of the built-in views, and for the indexes of series. Returns whether
+    /// A round for the statements of the built-in views, the packs and the indexes of series. Returns whether
     /// it has left nothing to do.
     ///
     /// # Errors
@@ -166,6 +167,9 @@ impl WorkAhead {
                         .err(),
                 );
             }
+            let packs = engine
+                .run_query(|engine| Packings::prepared(engine, tenant.clone(), tenants.len()));
+            errors.extend(self.paced(packs, true).await.err());
             let indexes = engine.read_metrics(tenant, move |reader| {
                 let round = round.clone();
                 Box::pin(async move { reader.prepare(&round).await })

@@ -12,18 +12,21 @@ pub(crate) mod json_paths;
 pub mod range;
 pub mod run;
 pub mod source;
+pub mod timelines;
 
 pub use crate::computed::Needs;
 pub use crate::computed::row::{is_identity_call, is_product_event};
 pub use crate::functions::arena::Texts;
-pub use crate::functions::calendar::{Calendar, Grain};
+pub use crate::functions::calendar::{ByTime, Calendar, Grain};
 pub use crate::functions::percentile::{Percentile, percentile};
 pub use crate::functions::value_counts::{BUCKET_VALUES_MAX, ValueCount, ValueCounts};
-pub use crate::functions::window_funnel::attempt::{Mode, Rules, STEPS_MAX, Window};
-pub use crate::functions::{
-    CohortRetention, CohortRule, EXACT_SUM, TIME_BUCKET, URL_HOST, WindowFunnel,
+pub use crate::functions::window_funnel::attempt::{
+    Mode, Moment, Rules, STEPS_MAX, Search, Window,
 };
+pub use crate::functions::{CohortRule, EXACT_SUM, TIME_BUCKET, URL_HOST};
+pub use crate::packs::{Key, Who};
 pub use crate::runtime::Attempts;
+pub use crate::timelines::{Entry, Timeline};
 pub use watershed_pgtypes::zone::Zone;
 
 /// Longest path of a field, bytes.

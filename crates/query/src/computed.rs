@@ -6,26 +6,35 @@
 mod deferred;
 pub(crate) mod missed;
 mod needs;
+pub(crate) mod packings;
 mod person_id;
+mod person_table;
 mod read_links;
+pub(crate) mod reading;
 pub(crate) mod row;
 
+use std::sync::Arc;
+
+use datafusion::catalog::TableProvider;
 use datafusion::common::{JoinType, Result};
+use datafusion::datasource::provider_as_source;
 use datafusion::functions_aggregate::expr_fn::{array_agg, bool_or, count, max, min};
-use datafusion::logical_expr::{Expr, ExprFunctionExt as _, when};
+use datafusion::logical_expr::{Expr, ExprFunctionExt as _, LogicalPlanBuilder, when};
 use datafusion::prelude::{DataFrame, coalesce, col, lit};
 use watershed_schema::{COMPUTED, Column, EventType, TenantId};
 
-use crate::functions::JSON_GET;
+use crate::functions::{ID_KEY, JSON_GET};
 use crate::persons::{Keys, latest_traits};
-use crate::{Engine, QueryError};
+use crate::runtime::{self, Scope};
+use crate::{Engine, Optimization, QueryError};
 
 pub(crate) use deferred::DeferredLinks;
 pub use needs::Needs;
-use person_id::Resolver;
+use person_id::{Resolver, scanned};
+use person_table::PersonTable;
 
 pub(crate) const PERSON_ID: &str = "person_id";
-const PERSON: &str = "person";
+pub(crate) const PERSON: &str = "person";
 const GROUP_ID: &str = "group_id";
 const GROUP: &str = "group";
 
@@ -59,8 +68,19 @@ impl Engine {
         let mut events = events;
         if needs.reads_other_events() {
             let resolver = Resolver::of(self, tenant, &events, deferred).await?;
+            let mut traits = None;
+            if needs.has(PERSON) && reads_packs(needs) {
+                let (events, _) = scanned(tenant, &events)?;
+                traits = Some(PersonTable::of_traits(
+                    self,
+                    events,
+                    needs.person_keys.clone(),
+                ));
+            }
             let all = resolver.with_person_id(events);
-            events = all.and_then(|all| with_persons(all, needs)).map_err(of)?;
+            events = all
+                .and_then(|all| with_persons(all, needs, traits))
+                .map_err(of)?;
             // `person` and `group` bring their ids with them.
             if !needs.taken.is_empty() {
                 let taken = needs
@@ -89,11 +109,26 @@ impl Engine {
         &self,
         tenant: &TenantId,
         events: DataFrame,
+        needs: &Needs,
         deferred: Option<&DeferredLinks>,
-    ) -> Result<DataFrame, QueryError> {
+    ) -> Result<Arc<dyn TableProvider>, QueryError> {
+        if reads_packs(needs) {
+            return Ok(Arc::new(PersonTable::of_all(
+                self,
+                scanned(tenant, &events)?.0,
+            )));
+        }
         let resolver = Resolver::of(self, tenant, &events, deferred).await?;
-        persons(&resolver).map_err(|error| QueryError::of(error, self.limits.memory_bytes))
+        let persons = persons(&resolver).map(DataFrame::into_view);
+        persons.map_err(|error| QueryError::of(error, self.limits.memory_bytes))
     }
+}
+
+/// Whether persons come from packs. A few are looked up instead, and the texts of packs cannot spill.
+pub(crate) fn reads_packs(needs: &Needs) -> bool {
+    !needs.names_persons
+        && !Scope::current().is_spilling()
+        && runtime::applies(Optimization::PreparedPacks)
 }
 
 fn column(column: Column) -> Expr {
@@ -112,16 +147,25 @@ fn extended(rows: DataFrame, added: impl IntoIterator<Item = Expr>) -> Result<Da
     rows.select(all)
 }
 
-fn with_persons(all: DataFrame, needs: &Needs) -> Result<DataFrame> {
+fn with_persons(all: DataFrame, needs: &Needs, table: Option<PersonTable>) -> Result<DataFrame> {
     let latest = |call, key: Expr, json: Expr, keys: &Keys| {
         let calls = all.clone().filter(is_call(call))?;
         calls.aggregate(vec![key.alias(KEY)], vec![merged(json, keys).alias(VALUE)])
     };
     let traits = || column(Column::Traits);
     let mut events = all.clone();
-    if needs.has(PERSON) {
+    if let Some(table) = table {
+        let table = LogicalPlanBuilder::scan("_traits", provider_as_source(Arc::new(table)), None)?;
+        let table = DataFrame::new(all.clone().into_parts().0, table.build()?);
+        events = joined(
+            events,
+            ID_KEY.call(vec![col(PERSON_ID)]),
+            table,
+            col(VALUE).alias(PERSON),
+        )?;
+    } else if needs.has(PERSON) {
         let table = latest("identify", col(PERSON_ID), traits(), &needs.person_keys)?;
-        events = joined(events, PERSON_ID, table, col(VALUE).alias(PERSON))?;
+        events = joined(events, col(PERSON_ID), table, col(VALUE).alias(PERSON))?;
     }
     if needs.has(GROUP_ID) || needs.has(GROUP) {
         let group = || column(Column::ResourceId);
@@ -134,12 +178,12 @@ fn with_persons(all: DataFrame, needs: &Needs) -> Result<DataFrame> {
             JSON_GET.call(vec![column(Column::Context), lit("groupId")]),
             col(VALUE),
         ]);
-        events = joined(events, PERSON_ID, members, own.alias(GROUP_ID))?;
+        events = joined(events, col(PERSON_ID), members, own.alias(GROUP_ID))?;
     }
     if needs.has(GROUP) {
         let key = column(Column::ResourceId);
         let table = latest("group", key, traits(), &needs.group_keys)?;
-        events = joined(events, GROUP_ID, table, col(VALUE).alias(GROUP))?;
+        events = joined(events, col(GROUP_ID), table, col(VALUE).alias(GROUP))?;
     }
     Ok(events)
 }
@@ -150,12 +194,12 @@ fn merged(json: Expr, keys: &Keys) -> Expr {
     latest_traits(keys.clone()).call([json].into_iter().chain(order).collect())
 }
 
-/// The events with one more column, made of the row of `table` whose key equals their column `key`.
-fn joined(events: DataFrame, key: &str, table: DataFrame, added: Expr) -> Result<DataFrame> {
+/// The events with one more column, made of the row of `table` whose key equals their `key`.
+fn joined(events: DataFrame, key: Expr, table: DataFrame, added: Expr) -> Result<DataFrame> {
     let kept = events.schema().columns().into_iter().map(Expr::Column);
     let columns: Vec<_> = kept.chain([added]).collect();
     // The left side of a join is the one that is held in memory.
-    let both = table.join(events, JoinType::Right, &[KEY], &[key], None)?;
+    let both = table.join_on(events, JoinType::Right, [col(KEY).eq(key)])?;
     both.select(columns)
 }
 

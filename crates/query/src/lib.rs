@@ -40,8 +40,8 @@ mod usage;
 mod walk;
 
 use watershed_execution::{
-    codec, encode, error, frame, functions, hot, limits, messages, optimization, optimizer,
-    persons, plans, progress, runtime, scan, series_cache, spill, states,
+    codec, encode, error, frame, functions, hot, limits, messages, optimization, optimizer, packs,
+    persons, plans, progress, runtime, scan, series_cache, spill, states, timelines,
 };
 
 pub use ahead::{Settled, WorkAhead};

@@ -27,7 +27,7 @@ mod series;
 mod sessions;
 pub(crate) mod statistics;
 mod step;
-mod track;
+pub(crate) mod track;
 pub(crate) mod visits;
 mod watch;
 
@@ -134,15 +134,7 @@ impl Analytics for Engine {
     ) -> Answer<proto::TrackResponse> {
         let (tenant, request) = (tenant.clone(), request.clone());
         self.run_query(|engine| async move {
-            let track = track::Track::of(&request, now_us)?;
-            let (points, coverage) = engine
-                .analyse(&tenant, now_us, &track, &track.range)
-                .await?;
-            Ok(proto::TrackResponse {
-                skipped: points.skipped,
-                points: track.answer(points)?,
-                coverage: Some(coverage),
-            })
+            Box::pin(track::Track::of(&request, now_us)?.run(&engine, &tenant, now_us)).await
         })
     }
 
@@ -155,11 +147,11 @@ impl Analytics for Engine {
         let (tenant, request) = (tenant.clone(), request.clone());
         self.run_query(|engine| async move {
             let funnel = funnel::Funnel::of(&request, now_us)?;
-            let (groups, coverage) = engine
-                .analyse(&tenant, now_us, &funnel, &funnel.range)
+            let (groups, texts, coverage) = engine
+                .follow(&tenant, now_us, &funnel, &funnel.range)
                 .await?;
             Ok(proto::FunnelResponse {
-                groups: funnel.answer(groups)?,
+                groups: funnel.answer(groups, &texts)?,
                 coverage: Some(coverage),
             })
         })
@@ -174,11 +166,11 @@ impl Analytics for Engine {
         let (tenant, request) = (tenant.clone(), request.clone());
         self.run_query(|engine| async move {
             let cohort = cohort::CohortSpec::of(&request, now_us)?;
-            let (cohorts, coverage) = engine
-                .analyse(&tenant, now_us, &cohort, &cohort.range)
+            let (cohorts, texts, coverage) = engine
+                .follow(&tenant, now_us, &cohort, &cohort.range)
                 .await?;
             Ok(proto::CohortResponse {
-                cohorts: cohort.answer(cohorts, now_us),
+                cohorts: cohort.answer(cohorts, &texts, now_us),
                 coverage: Some(coverage),
             })
         })

@@ -3,12 +3,14 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use watershed_query::QueryError;
-use watershed_schema::sql;
 use watershed_schema::sql::{Sql, literal};
+use watershed_schema::{Search, proto, sql};
 use watershed_supervision::boxed;
 
+use crate::analytics::track::Track;
+use crate::draw::rounded;
 use crate::errors::statements::unnamed;
-use crate::selection::{MICROS, Selection, between};
+use crate::selection::{MICROS, Selection, between, time};
 use crate::summaries::PREPARED_US;
 use crate::{Reader, whole};
 
@@ -119,9 +121,7 @@ impl Reader {
             events = selection.condition(selection.from_us);
             let ids = self.newest_persons(selection).await?;
             if ids.len() == LISTED_MAX && wanted.has_total {
-                let sql =
-                    format!("SELECT count(DISTINCT person_id) AS n FROM events WHERE {events}");
-                total = self.select::<Number>(sql).await?.pop();
+                total = Some(self.count_persons(selection).await?);
             }
             ids
         } else {
@@ -171,12 +171,40 @@ impl Reader {
             Sql::list(ids.iter().map(String::as_str))
         );
         let persons: Vec<Person> = self.select(sql).await?;
-        let (listed, total) = (persons.len() as u64, total.map(|total| total.n));
+        let listed = persons.len() as u64;
         Ok(Persons {
             persons,
             total: total.unwrap_or(listed),
             is_truncated: total.map_or(ids.len() == LISTED_MAX, |total| total > listed),
         })
+    }
+
+    async fn count_persons(&self, selection: &Selection) -> Result<u64, QueryError> {
+        let request = proto::TrackRequest {
+            aggregate: "unique".to_owned(),
+            filters: Vec::from_iter(
+                selection
+                    .has_search()
+                    .then(|| Search::condition(&selection.search)),
+            ),
+            from: time(selection.from_us.max(0)),
+            to: time(selection.to_us),
+            ..proto::TrackRequest::default()
+        };
+        let (tenant, now_us) = (self.tenant.clone(), selection.to_us);
+        let counted = self.engine.run_query(|engine| async move {
+            Box::pin(
+                Track::of(&request, now_us)?
+                    .without_nobody()
+                    .run(&engine, &tenant, now_us),
+            )
+            .await
+        });
+        let points = counted.await?.points;
+        Ok(points
+            .iter()
+            .map(|point| rounded(point.value()) as u64)
+            .sum())
     }
 
     /// Reads more of the range only while its end has too few.

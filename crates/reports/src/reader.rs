@@ -15,7 +15,7 @@ use watershed_schema::sql::Sql;
 #[derive(Clone)]
 pub struct Reader {
     pub(crate) engine: Engine,
-    tenant: TenantId,
+    pub(crate) tenant: TenantId,
 }
 
 /// The result of the first, or of the second if the first exceeds the memory.

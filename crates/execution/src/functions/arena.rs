@@ -4,12 +4,11 @@
 //! Partitions arrive in any order, so the events are sorted once at the end. The result is exact,
 //! or refused by the memory pool.
 
-use std::collections::HashMap;
 use std::ops::Index;
 use std::sync::Arc;
 
 use arrow::array::StringArray;
-use datafusion::common::{Result, resources_err};
+use datafusion::common::{HashMap, Result, resources_err};
 use datafusion::logical_expr::EmitTo;
 
 const CHUNK_ROWS: usize = 1 << 13;
@@ -203,7 +202,7 @@ impl<T> Grouped<T> {
 }
 
 /// Group and row numbers: there are fewer than 2^31 of them.
-pub(super) fn narrow(number: usize) -> u32 {
+pub(crate) fn narrow(number: usize) -> u32 {
     u32::try_from(number).expect("invariant: at most ROWS_MAX rows")
 }
 

@@ -8,7 +8,7 @@ use super::zone::Zone;
 const HOUR_US: i64 = 3_600_000_000;
 
 /// Length of a period.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Grain {
     Minute,
     Hour,
@@ -79,7 +79,7 @@ impl Grain {
 }
 
 /// The periods of a time zone. A day may have 23 or 25 hours, and a repeated hour is two periods.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Calendar {
     pub grain: Grain,
     pub zone: Zone,
@@ -127,6 +127,35 @@ impl Calendar {
             next_us = self.floor(next_us - 1);
         }
         next_us
+    }
+}
+
+/// Remembers a function of time that never decreases and seldom changes, such as the start of a day.
+#[derive(Debug, Default)]
+pub struct ByTime(Vec<(i64, Option<i64>)>);
+
+impl ByTime {
+    /// A slot has 36 minutes, and all of them a year.
+    const SLOT_BITS: u32 = 31;
+    const SLOTS: i64 = 1 << 14;
+
+    /// The function must be the same in each call.
+    #[inline]
+    pub fn get(&mut self, at_us: i64, function: impl Fn(i64) -> i64) -> i64 {
+        let slot = at_us >> Self::SLOT_BITS;
+        let place = usize::try_from(slot & (Self::SLOTS - 1)).unwrap_or_default();
+        if self.0.len() <= place {
+            self.0.resize(place + 1, (i64::MAX, None));
+        }
+        if self.0[place].0 != slot {
+            let start_us = slot << Self::SLOT_BITS;
+            let (first, last) = (
+                function(start_us),
+                function(start_us + (1 << Self::SLOT_BITS) - 1),
+            );
+            self.0[place] = (slot, (first == last).then_some(first));
+        }
+        self.0[place].1.unwrap_or_else(|| function(at_us))
     }
 }
 

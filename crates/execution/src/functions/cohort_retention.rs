@@ -23,7 +23,7 @@ use super::zone::Zone;
 use groups::CohortGroups;
 
 /// The definition of cohorts and their periods.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CohortRule {
     /// Days, weeks or months.
     pub calendar: Calendar,
@@ -44,43 +44,43 @@ impl CohortRule {
         Grain::from_name(label)
             .filter(|grain| matches!(grain, Grain::Day | Grain::Week | Grain::Month))
     }
+
+    /// The period of an actor that contains an activity: its time if they are rolling, and else the
+    /// number of its calendar period. `anchor` is the same of the first anchor.
+    #[must_use]
+    pub fn period(&self, anchor: i64, activity: i64) -> Option<usize> {
+        let period = match self.is_rolling {
+            true => (activity - anchor).div_euclid(self.calendar.grain.rolling_us()),
+            false => activity - anchor,
+        };
+        usize::try_from(period)
+            .ok()
+            .filter(|period| *period < self.periods)
+    }
+
+    /// A time as [`Self::period`] takes it.
+    #[must_use]
+    pub fn moment(&self, at_us: i64) -> i64 {
+        match self.is_rolling {
+            true => at_us,
+            false => self.calendar.index(at_us),
+        }
+    }
 }
 
-/// The aggregate, for SQL and, with a rule that is checked already, for cohorts.
+const NAME: &str = "cohort_retention";
+
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub struct CohortRetention {
-    signature: Signature,
-    pub(crate) rule: Option<CohortRule>,
-}
+pub(super) struct CohortRetention(Signature);
 
 impl CohortRetention {
-    pub(super) fn for_sql() -> Self {
-        Self {
-            signature: Signature::user_defined(Volatility::Immutable),
-            rule: None,
-        }
+    pub(super) fn new() -> Self {
+        Self(Signature::user_defined(Volatility::Immutable))
     }
+}
 
-    /// Arguments are `timestamp, is_anchor, is_activity`.
-    pub fn with(rule: CohortRule) -> Self {
-        Self {
-            signature: Signature::user_defined(Volatility::Immutable),
-            rule: Some(rule),
-        }
-    }
-
-    /// Arguments before the time.
-    fn first(&self) -> usize {
-        usize::from(self.rule.is_none())
-    }
-
-    fn groups(&self, args: &AccumulatorArgs<'_>) -> Result<CohortGroups> {
-        let rule = match self.rule {
-            Some(rule) => rule,
-            None => rule(&constants::first(self.name(), args)?)?,
-        };
-        Ok(CohortGroups::new(rule, self.first()))
-    }
+fn groups(args: &AccumulatorArgs<'_>) -> Result<CohortGroups> {
+    Ok(CohortGroups::new(rule(&constants::first(NAME, args)?)?))
 }
 
 fn rule(constants: &str) -> Result<CohortRule> {
@@ -127,20 +127,20 @@ pub(super) fn fields() -> Fields {
 
 impl AggregateUDFImpl for CohortRetention {
     fn name(&self) -> &'static str {
-        if self.rule.is_some() {
-            "cohort_of"
-        } else {
-            "cohort_retention"
-        }
+        NAME
     }
 
     fn signature(&self) -> &Signature {
-        &self.signature
+        &self.0
     }
 
     fn coerce_types(&self, given: &[DataType]) -> Result<Vec<DataType>> {
-        let mut types = vec![DataType::Utf8; self.first()];
-        types.extend([time_type(), DataType::Boolean, DataType::Boolean]);
+        let types = vec![
+            DataType::Utf8,
+            time_type(),
+            DataType::Boolean,
+            DataType::Boolean,
+        ];
         if given.len() == types.len() {
             return Ok(types);
         }
@@ -156,7 +156,7 @@ impl AggregateUDFImpl for CohortRetention {
     }
 
     fn accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
-        Ok(Box::new(Single(self.groups(&args)?)))
+        Ok(Box::new(Single(groups(&args)?)))
     }
 
     fn state_fields(&self, args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {
@@ -180,6 +180,6 @@ impl AggregateUDFImpl for CohortRetention {
         &self,
         args: AccumulatorArgs<'_>,
     ) -> Result<Box<dyn GroupsAccumulator>> {
-        Ok(Box::new(self.groups(&args)?))
+        Ok(Box::new(groups(&args)?))
     }
 }

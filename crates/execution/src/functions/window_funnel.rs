@@ -7,7 +7,7 @@ mod groups;
 
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType, Field, FieldRef, Fields};
+use arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::{Result, exec_err, plan_err};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::utils::format_state_name;
@@ -19,78 +19,27 @@ use super::single::Single;
 use super::time_bucket::time_type;
 use super::{constants, duration};
 use attempt::{Mode, Rules, STEPS_MAX, Window};
-use groups::{FunnelGroups, Layout};
+use groups::FunnelGroups;
 
-/// The aggregate, for SQL and, with rules that are checked already, for funnels.
+const NAME: &str = "window_funnel";
+/// The arguments before the steps.
+const FIRST_STEP: usize = 4;
+
 #[derive(Debug, PartialEq, Eq, Hash)]
-pub struct WindowFunnel {
-    signature: Signature,
-    pub(crate) form: Form,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum Form {
-    /// Words first; the answer is the number of steps.
-    Sql,
-    /// The answer is the attempt, with the fields of [`attempt_fields`].
-    Attempt { rules: Rules, is_split: bool },
-}
+pub(crate) struct WindowFunnel(Signature);
 
 impl WindowFunnel {
-    pub(super) fn for_sql() -> Self {
-        Self {
-            signature: Signature::user_defined(Volatility::Immutable),
-            form: Form::Sql,
-        }
-    }
-
-    /// Arguments are `timestamp, _shard, _seq`, the text to split by if there is one, and the steps.
-    pub fn attempt(rules: Rules, is_split: bool) -> Self {
-        Self {
-            signature: Signature::user_defined(Volatility::Immutable),
-            form: Form::Attempt { rules, is_split },
-        }
-    }
-
-    fn layout(&self) -> Layout {
-        match self.form {
-            Form::Sql => Layout {
-                first: 1,
-                is_split: false,
-                is_attempt: false,
-            },
-            Form::Attempt { is_split, .. } => Layout {
-                first: 0,
-                is_split,
-                is_attempt: true,
-            },
-        }
-    }
-
-    fn groups(&self, args: &AccumulatorArgs<'_>) -> Result<FunnelGroups> {
-        let rules = match self.form {
-            Form::Attempt { rules, .. } => rules,
-            Form::Sql => rules(
-                &constants::first(self.name(), args)?,
-                args.exprs.len() - self.layout().steps(),
-            )?,
-        };
-        Ok(FunnelGroups::new(rules, self.layout()))
+    pub(super) fn new() -> Self {
+        Self(Signature::user_defined(Volatility::Immutable))
     }
 }
 
-/// The times of the best attempt's steps, and the text of its first event. Then the same for the
-/// first arrival at each step, and the time until which some attempt can go on.
-pub(super) fn attempt_fields() -> Fields {
-    let times = |name| Field::new_list(name, Field::new_list_field(DataType::Int64, true), false);
-    let text = |name| Field::new(name, DataType::Utf8, true);
-    Fields::from(vec![
-        times("times"),
-        text("split"),
-        times("arrivals"),
-        text("arrival_split"),
-        Field::new("open_until", DataType::Int64, false),
-    ])
+fn groups(args: &AccumulatorArgs<'_>) -> Result<FunnelGroups> {
+    let steps = args.exprs.len() - FIRST_STEP;
+    Ok(FunnelGroups::new(rules(
+        &constants::first(NAME, args)?,
+        steps,
+    )?))
 }
 
 fn rules(constants: &str, steps: usize) -> Result<Rules> {
@@ -133,20 +82,20 @@ fn rules(constants: &str, steps: usize) -> Result<Rules> {
 
 impl AggregateUDFImpl for WindowFunnel {
     fn name(&self) -> &'static str {
-        match self.form {
-            Form::Sql => "window_funnel",
-            Form::Attempt { .. } => "funnel_attempt",
-        }
+        NAME
     }
 
     fn signature(&self) -> &Signature {
-        &self.signature
+        &self.0
     }
 
     fn coerce_types(&self, given: &[DataType]) -> Result<Vec<DataType>> {
-        let mut types = vec![DataType::Utf8; self.layout().first];
-        types.extend([time_type(), DataType::Int32, DataType::Int64]);
-        types.extend(vec![DataType::Utf8; usize::from(self.layout().is_split)]);
+        let mut types = vec![
+            DataType::Utf8,
+            time_type(),
+            DataType::Int32,
+            DataType::Int64,
+        ];
         let steps = given.len().saturating_sub(types.len());
         if steps == 0 || steps > STEPS_MAX {
             return plan_err!(
@@ -160,14 +109,11 @@ impl AggregateUDFImpl for WindowFunnel {
     }
 
     fn return_type(&self, _: &[DataType]) -> Result<DataType> {
-        Ok(match self.form {
-            Form::Sql => DataType::Int64,
-            Form::Attempt { .. } => DataType::Struct(attempt_fields()),
-        })
+        Ok(DataType::Int64)
     }
 
     fn accumulator(&self, args: AccumulatorArgs<'_>) -> Result<Box<dyn Accumulator>> {
-        Ok(Box::new(Single(self.groups(&args)?)))
+        Ok(Box::new(Single(groups(&args)?)))
     }
 
     fn state_fields(&self, args: StateFieldsArgs<'_>) -> Result<Vec<FieldRef>> {
@@ -178,16 +124,12 @@ impl AggregateUDFImpl for WindowFunnel {
                 true,
             ))
         };
-        let mut fields = vec![
+        Ok(vec![
             list("times", DataType::Int64),
             list("shards", DataType::Int32),
             list("seqs", DataType::Int64),
             list("steps", DataType::UInt32),
-        ];
-        if self.layout().is_split {
-            fields.push(list("splits", DataType::Utf8));
-        }
-        Ok(fields)
+        ])
     }
 
     fn groups_accumulator_supported(&self, _: AccumulatorArgs<'_>) -> bool {
@@ -198,6 +140,6 @@ impl AggregateUDFImpl for WindowFunnel {
         &self,
         args: AccumulatorArgs<'_>,
     ) -> Result<Box<dyn GroupsAccumulator>> {
-        Ok(Box::new(self.groups(&args)?))
+        Ok(Box::new(groups(&args)?))
     }
 }

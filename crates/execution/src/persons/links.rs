@@ -1,16 +1,16 @@
 //! The owner of each anonymous id of one tenant.
 
-use std::collections::HashMap;
-use std::collections::hash_map::Entry;
-use std::hash::{BuildHasher as _, BuildHasherDefault, Hash, Hasher, RandomState};
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-use arrow::array::StringArray;
+use arrow::array::{AsArray as _, StringArray};
+use datafusion::common::{HashMap, Result};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use watershed_schema::Placeholders;
-use xxhash_rust::xxh3::xxh3_128_with_seed;
+
+use crate::packs::{Key, Pack, Who};
 
 /// The most bytes of one tenant's links: positions have 32 bits.
 pub(crate) const BYTES_MAX: usize = 3 << 30;
@@ -19,43 +19,15 @@ pub const ID_BYTES_MAX: usize = 512;
 /// The links that are sent to another node at once.
 const CHUNK_LINKS: usize = 8_192;
 
-/// Maps anonymous ids to users. An anonymous id is held as 96 bits of its hash.
+/// Maps anonymous ids to users. An anonymous id is held as its key.
 pub struct Links {
-    owners: HashMap<Key, Owner, BuildHasherDefault<AsIs>>,
+    owners: HashMap<Key, Owner>,
     /// The ids of the users, one after another.
     users: String,
     placeholders: Placeholders,
-    /// Secret, so that no sender can choose ids that collide.
-    seed: u64,
     /// The bytes of all links of the node, and the part of them that is for these.
     total_bytes: Arc<AtomicUsize>,
     counted_bytes: usize,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct Key([u8; 12]);
-
-impl Hash for Key {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u64(u64::from_le_bytes(std::array::from_fn(|at| self.0[at])));
-    }
-}
-
-#[derive(Default)]
-struct AsIs(u64);
-
-impl Hasher for AsIs {
-    fn finish(&self) -> u64 {
-        self.0
-    }
-
-    fn write(&mut self, _: &[u8]) {
-        unreachable!("invariant: a key is hashed as one number");
-    }
-
-    fn write_u64(&mut self, bits: u64) {
-        self.0 = bits;
-    }
 }
 
 /// The earliest link of an anonymous id.
@@ -84,7 +56,6 @@ impl Links {
             owners: HashMap::default(),
             users: String::new(),
             placeholders,
-            seed: RandomState::new().hash_one(0),
             total_bytes,
             counted_bytes: 0,
         }
@@ -94,27 +65,52 @@ impl Links {
         &self.placeholders
     }
 
-    fn key(&self, anonymous: &str) -> Key {
-        let hash = xxh3_128_with_seed(anonymous.as_bytes(), self.seed).to_le_bytes();
-        Key(std::array::from_fn(|at| hash[at]))
+    /// Adds a link, unless an earlier one is known. Returns whether it did. The links are copied only
+    /// then, and only if a query holds them.
+    pub fn learn(links: &mut Arc<Self>, anonymous: &str, user: &str, at_us: i64) -> bool {
+        anonymous.len() <= ID_BYTES_MAX
+            && !links.placeholders.contains(anonymous)
+            && Self::learn_key(links, Key::of(anonymous), user, at_us)
     }
 
-    /// Whether adding this link would change anything.
-    pub fn lacks(&self, anonymous: &str, user: &str, at_us: i64) -> bool {
-        let known = self.owners.get(&self.key(anonymous));
-        known.is_none_or(|known| !known.precedes(&self.users, at_us, user))
-            && anonymous.len().max(user.len()) <= ID_BYTES_MAX
-            && !(self.placeholders.contains(anonymous) || self.placeholders.contains(user))
+    /// The same for the anonymous ids of a pack that are in these parts. Its kinds are the users.
+    pub fn learn_pack(
+        links: &mut Arc<Self>,
+        pack: &Pack<'_>,
+        parts: &Range<usize>,
+    ) -> Result<bool> {
+        let (kinds, mut has_changed) = (pack.kinds()?, false);
+        let users = kinds[0].as_string::<i32>();
+        links.preload(pack);
+        for (head, events) in pack.runs() {
+            if head.who == Who::Device && parts.contains(&head.key.part()) {
+                for at in 0..head.events {
+                    let link = pack.format.read(&events[at * pack.format.event_bytes..]);
+                    let user = users.value(link.kind as usize);
+                    has_changed |= Self::learn_key(links, head.key, user, link.at_us);
+                }
+            }
+        }
+        Ok(has_changed)
     }
 
-    /// Adds a link that it [lacks](Self::lacks).
-    pub fn add(&mut self, anonymous: &str, user: &str, at_us: i64) {
-        let (entry, at_us) = (self.owners.entry(self.key(anonymous)), at_us.to_le_bytes());
-        let users = &mut self.users;
-        if let Entry::Occupied(known) = &entry
-            && known.get().user(users) == user
+    fn learn_key(links: &mut Arc<Self>, anonymous: Key, user: &str, at_us: i64) -> bool {
+        let known = links.owners.get(&anonymous);
+        let is_new = known.is_none_or(|known| !known.precedes(&links.users, at_us, user))
+            && user.len() <= ID_BYTES_MAX
+            && !links.placeholders.contains(user);
+        if is_new {
+            Arc::make_mut(links).add(anonymous, user, at_us);
+        }
+        is_new
+    }
+
+    fn add(&mut self, anonymous: Key, user: &str, at_us: i64) {
+        let (users, at_us) = (&mut self.users, at_us.to_le_bytes());
+        if let Some(known) = self.owners.get_mut(&anonymous)
+            && known.user(users) == user
         {
-            entry.and_modify(|known| known.at_us = at_us);
+            known.at_us = at_us;
             return;
         }
         let position = |bytes| u32::try_from(bytes).expect("invariant: links are below BYTES_MAX");
@@ -124,7 +120,25 @@ impl Links {
         }
         users.push_str(user);
         let end = position(users.len());
-        entry.insert_entry(Owner { at_us, start, end });
+        self.owners.insert(anonymous, Owner { at_us, start, end });
+    }
+
+    /// Loads the entries of a pack's anonymous ids into the CPU's cache. In a short loop, the misses overlap.
+    pub(crate) fn preload(&self, pack: &Pack<'_>) {
+        let devices = pack.runs().filter(|(head, _)| head.who == Who::Device);
+        let keys = Vec::from_iter(devices.map(|(head, _)| head.key));
+        let owners = Vec::from_iter(keys.iter().filter_map(|key| self.owners.get(key)));
+        let firsts = owners
+            .iter()
+            .filter_map(|owner| self.users.as_bytes().get(owner.start as usize));
+        std::hint::black_box(firsts.fold(0, |all, first| all ^ first));
+    }
+
+    /// The person of an anonymous id.
+    #[inline]
+    pub(crate) fn person(&self, anonymous: Key) -> Key {
+        let owner = self.owners.get(&anonymous);
+        owner.map_or(anonymous, |owner| Key::of(owner.user(&self.users)))
     }
 
     /// The person of each row.
@@ -138,7 +152,7 @@ impl Links {
         for (row, device) in devices.iter().enumerate() {
             if persons[row].is_none() {
                 persons[row] = real(device);
-                wanted.extend(persons[row].map(|device| (row, self.key(device))));
+                wanted.extend(persons[row].map(|device| (row, Key::of(device))));
             }
         }
         // In short loops of their own, the cache misses of several rows overlap.
@@ -151,7 +165,7 @@ impl Links {
 
     /// Writes the links for another node, which then resolves every id as this one does.
     pub async fn write(&self, to: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
-        for number in [self.seed, self.owners.len() as u64, self.users.len() as u64] {
+        for number in [self.owners.len() as u64, self.users.len() as u64] {
             to.write_u64(number).await?;
         }
         to.write_all(self.users.as_bytes()).await?;
@@ -174,7 +188,6 @@ impl Links {
         placeholders: Placeholders,
     ) -> io::Result<Self> {
         let mut links = Self::new(placeholders, Arc::default());
-        links.seed = from.read_u64().await?;
         let size = |number| usize::try_from(number).map_err(io::Error::other);
         let count = size(from.read_u64().await?)?;
         let mut users = vec![0; size(from.read_u64().await?)?];
@@ -222,7 +235,6 @@ impl Clone for Links {
             owners: self.owners.clone(),
             users: self.users.clone(),
             placeholders: self.placeholders.clone(),
-            seed: self.seed,
             total_bytes: Arc::clone(&self.total_bytes),
             counted_bytes: 0,
         }

@@ -1,4 +1,4 @@
-//! An aggregate of JSON objects: the latest value of each key.
+//! The latest value of each key of JSON objects, as an aggregate and for the notes of a timeline.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -6,12 +6,16 @@ use std::sync::{Arc, LazyLock};
 
 use arrow::array::{ArrayRef, AsArray as _};
 use arrow::datatypes::{DataType, Field, FieldRef, Int64Type, TimestampMicrosecondType};
-use datafusion::common::{DataFusionError, Result, ScalarValue};
+use datafusion::common::{DataFusionError, HashMap, Result, ScalarValue};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility,
 };
 use serde_json::value::RawValue;
+
+use crate::functions::arena::Texts;
+use crate::packs::Key;
+use crate::timelines::Entry;
 
 /// The memory of one trait besides its key and value.
 const TRAIT_BYTES: usize = 96;
@@ -79,11 +83,7 @@ impl AggregateUDFImpl for LatestTraits {
     }
 
     fn accumulator(&self, _: AccumulatorArgs) -> Result<Box<dyn Accumulator>> {
-        Ok(Box::new(Traits {
-            keys: Arc::clone(&self.0),
-            values: BTreeMap::new(),
-            bytes: 0,
-        }))
+        Ok(Box::new(Traits::new(&self.0)))
     }
 }
 
@@ -97,7 +97,90 @@ struct Traits {
     bytes: usize,
 }
 
+/// The objects of one query, reduced to its keys and numbered. Most persons share theirs with others.
+#[derive(Debug)]
+pub struct TraitTexts {
+    keys: Arc<Keys>,
+    /// By the hash of the object as it was sent.
+    numbers: HashMap<Key, u32>,
+    texts: Texts,
+}
+
+impl TraitTexts {
+    #[must_use]
+    pub fn new(keys: Keys) -> Self {
+        Self {
+            keys: Arc::new(keys),
+            numbers: HashMap::default(),
+            texts: Texts::default(),
+        }
+    }
+
+    /// The number of an object; 0 if it has none of the keys.
+    pub fn add(&mut self, json: &str) -> Result<u32> {
+        let key = Key::of(json);
+        if let Some(number) = self.numbers.get(&key) {
+            return Ok(*number);
+        }
+        let mut traits = Traits::new(&self.keys);
+        traits.add(json, (0, 0));
+        let number = traits.json()?.map_or(0, |json| self.texts.add(&json));
+        self.numbers.insert(key, number);
+        Ok(number)
+    }
+
+    /// The number of the latest values of these notes, whose labels are such numbers.
+    pub fn latest<'a>(&mut self, notes: impl Iterator<Item = &'a Entry> + Clone) -> Result<u32> {
+        let first = notes.clone().next().map_or(0, |note| note.label);
+        if notes.clone().all(|note| note.label == first) {
+            return Ok(first);
+        }
+        let mut traits = Traits::new(&self.keys);
+        for note in notes {
+            traits.add(
+                self.text(note.label).unwrap_or_default(),
+                (note.at_us, note.seq),
+            );
+        }
+        Ok(traits.json()?.map_or(0, |json| self.texts.add(&json)))
+    }
+
+    #[must_use]
+    pub fn text(&self, number: u32) -> Option<&str> {
+        self.texts.text(number)
+    }
+
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.numbers.allocation_size() + self.texts.size()
+    }
+}
+
 impl Traits {
+    fn new(keys: &Arc<Keys>) -> Self {
+        Self {
+            keys: Arc::clone(keys),
+            values: BTreeMap::new(),
+            bytes: 0,
+        }
+    }
+
+    fn add(&mut self, json: &str, order: Order) {
+        // Traits that are not an object have no keys.
+        let object: BTreeMap<Cow<'_, str>, &RawValue> =
+            serde_json::from_str(json).unwrap_or_default();
+        for (key, value) in object {
+            if self.keys.has(&key) {
+                self.take(&key, order, value);
+            }
+        }
+    }
+
+    fn json(&self) -> Result<Option<String>> {
+        let values = self.values.iter().map(|(key, (_, value))| (key, value));
+        self.text(&BTreeMap::from_iter(values))
+    }
+
     fn take(&mut self, key: &str, order: Order, value: &RawValue) {
         let known = self.values.get(key);
         if known.is_some_and(|(at, known)| (*at, known.get()) >= (order, value.get())) {
@@ -109,9 +192,9 @@ impl Traits {
             .insert(key.to_owned(), (order, value.to_owned()));
     }
 
-    fn text(&self, value: &impl serde::Serialize) -> Result<ScalarValue> {
+    fn text(&self, value: &impl serde::Serialize) -> Result<Option<String>> {
         let text = (!self.values.is_empty()).then(|| serde_json::to_string(value));
-        Ok(ScalarValue::Utf8(text.transpose().map_err(failed)?))
+        text.transpose().map_err(failed)
     }
 }
 
@@ -125,13 +208,8 @@ impl Accumulator for Traits {
         let orders = times.iter().zip(columns[2].as_primitive::<Int64Type>());
         for (json, (at_us, seq)) in columns[0].as_string::<i32>().iter().zip(orders) {
             let order = (at_us.unwrap_or(i64::MIN), seq.unwrap_or_default());
-            // Traits that are not an object have no keys.
-            let object = json.and_then(|json| serde_json::from_str(json).ok());
-            let object: BTreeMap<Cow<'_, str>, &RawValue> = object.unwrap_or_default();
-            for (key, value) in object {
-                if self.keys.has(&key) {
-                    self.take(&key, order, value);
-                }
+            if let Some(json) = json {
+                self.add(json, order);
             }
         }
         Ok(())
@@ -149,12 +227,11 @@ impl Accumulator for Traits {
     }
 
     fn state(&mut self) -> Result<Vec<ScalarValue>> {
-        Ok(vec![self.text(&self.values)?])
+        Ok(vec![ScalarValue::Utf8(self.text(&self.values)?)])
     }
 
     fn evaluate(&mut self) -> Result<ScalarValue> {
-        let values = self.values.iter().map(|(key, (_, value))| (key, value));
-        self.text(&BTreeMap::from_iter(values))
+        self.json().map(ScalarValue::Utf8)
     }
 
     fn size(&self) -> usize {

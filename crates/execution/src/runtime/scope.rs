@@ -52,6 +52,7 @@ pub struct Scope {
     overflow: Overflow,
     /// Whether plans are made to spill.
     is_spilling: AtomicBool,
+    has_spill_file: AtomicBool,
     switches: Switches,
     /// The optimizations that the query has used.
     applied: [AtomicBool; Optimization::ALL.len()],
@@ -125,6 +126,7 @@ impl Scope {
             memory_bytes,
             overflow,
             is_spilling: AtomicBool::new(false),
+            has_spill_file: AtomicBool::new(false),
             switches,
             applied: Default::default(),
             is_cancelled: AtomicBool::new(false),
@@ -209,6 +211,11 @@ impl Scope {
         self.is_spilling.load(Relaxed)
     }
 
+    /// Whether its plans spill, or its timelines have done so.
+    pub fn uses_disk(&self) -> bool {
+        self.is_spilling() || self.has_spill_file.load(Relaxed)
+    }
+
     pub fn start_spilling(&self) {
         self.is_spilling.store(true, Relaxed);
         self.applied[Optimization::InMemory as usize].store(false, Relaxed);
@@ -216,10 +223,15 @@ impl Scope {
 
     /// Whether a refusal of memory would start the query again, to spill.
     pub fn can_still_spill(&self) -> bool {
-        self.overflow.disk.is_some() && !self.is_spilling() && self.can_restart.load(Relaxed)
+        self.has_disk() && !self.is_spilling() && self.can_restart.load(Relaxed)
+    }
+
+    pub(crate) fn has_disk(&self) -> bool {
+        self.overflow.disk.is_some()
     }
 
     pub(crate) fn spill_file(&self) -> Result<Arc<SpillFile>> {
+        self.has_spill_file.store(true, Relaxed);
         match &self.overflow.disk {
             Some(disk) => disk.create(),
             None => internal_err!("this query has no disk to spill to"),

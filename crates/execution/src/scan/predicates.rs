@@ -22,6 +22,8 @@ pub struct Predicates {
     /// The earliest time at which rules see the rows.
     pub seen_from_us: Option<i64>,
     pub event_types: Vec<EventType>,
+    /// The event types that no row has.
+    pub other_types: Vec<String>,
     pub keys: Vec<u64>,
     pub names: Vec<u64>,
     pub actors: Vec<u64>,
@@ -119,6 +121,9 @@ impl Predicates {
     fn compare(&mut self, name: &str, op: Operator, value: &ScalarValue) {
         match (op, text_of(value)) {
             (Operator::Eq, Some(label)) => self.any_of(name, &[label]),
+            (Operator::NotEq, Some(label)) if name == Column::EventType.name() => {
+                self.other_types.push(label.to_owned());
+            }
             _ if name == Column::Timestamp.name() => self.time(op, value),
             _ => {}
         }
@@ -329,7 +334,10 @@ mod tests {
         );
         assert_eq!(
             Predicates::of(&[col("event_type").not_eq(lit("log"))]),
-            Predicates::default()
+            Predicates {
+                other_types: vec!["log".to_owned()],
+                ..Predicates::default()
+            }
         );
         assert_eq!(
             Predicates::of(&[col("event_type").eq(lit("nonsense"))]),

@@ -18,6 +18,7 @@ use futures::{TryStreamExt as _, stream};
 use super::chunks::{self, Chunks};
 use super::{Plan, given};
 
+use crate::packs::aggregate::Packer;
 use crate::plans::with_inputs;
 
 /// The groups of a chunk may take several times its size, and other operators run meanwhile.
@@ -29,11 +30,19 @@ pub fn replace(node: &Plan) -> Option<Plan> {
         && *partial.input_order_mode() == InputOrderMode::Linear
         && !partial.group_expr().is_empty()
         && partial.limit_options().is_none();
-    grows.then(|| {
-        Arc::new(InChunks {
-            input: Arc::clone(partial.input()),
-            partial: Arc::clone(node),
-        }) as Plan
+    grows.then(|| in_chunks(partial, node))
+}
+
+/// A pack keeps every event, so its aggregate always runs in chunks.
+pub(crate) fn replace_packer(node: &Plan) -> Option<Plan> {
+    let partial = node.downcast_ref::<AggregateExec>()?;
+    Packer::of(partial.aggr_expr()).map(|_| in_chunks(partial, node))
+}
+
+fn in_chunks(partial: &AggregateExec, node: &Plan) -> Plan {
+    Arc::new(InChunks {
+        input: Arc::clone(partial.input()),
+        partial: Arc::clone(node),
     })
 }
 

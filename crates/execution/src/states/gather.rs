@@ -142,7 +142,14 @@ impl Run {
             return self.prepare(ahead, recent_us).await;
         }
         let now_us = chrono::Utc::now().timestamp_micros();
-        let units = Unit::all(&gather.parts, gather.times, now_us, gather.is_prepared());
+        let (is_prepared, has_periods) = (gather.is_prepared(), gather.recipe.packer().is_none());
+        let units = Unit::all(
+            &gather.parts,
+            gather.times,
+            now_us,
+            is_prepared,
+            has_periods,
+        );
         let mut units = Vec::from_iter(units.into_iter().map(Arc::new));
         let Some(ahead) = &gather.ahead else {
             return self.merged(units, false, false).await.map(drop);
@@ -172,8 +179,19 @@ impl Run {
 
     async fn cached(&self, unit: &Unit) -> Result<Option<State>> {
         let Gather { recipe, pinned, .. } = &*self.gather;
-        let Some(bytes) = pinned.states().get(&recipe.tenant, self.key(unit)).await else {
-            return Ok(None);
+        let uncut = match &unit.rows {
+            Rows::Slices(part) | Rows::Scanned(part) => Some(Unit::uncut(part)),
+            Rows::Period(_) => None,
+        };
+        let whole = uncut
+            .as_ref()
+            .filter(|_| recipe.applied(unit.times).is_unbounded());
+        let key = self.key(whole.unwrap_or(unit));
+        let Some(bytes) = pinned.states().get(&recipe.tenant, key).await else {
+            return Ok(match uncut {
+                Some(file) if self.lacks_partition(&file).await => Some(State::empty()),
+                _ => None,
+            });
         };
         let mut state = State::empty();
         if let Some(batch) = stored::decode(&bytes, &recipe.schema)? {
@@ -185,7 +203,7 @@ impl Run {
     /// Returns whether it is small enough. A unit that the range cuts serves only the same range.
     async fn keep(&self, unit: &Unit, state: &State, is_spare: bool) -> Result<bool> {
         let Gather { recipe, pinned, .. } = &*self.gather;
-        let bytes = stored::encode(&state.batches, &recipe.schema)?;
+        let bytes = stored::encode(&state.batches, recipe)?;
         let paths = Vec::from_iter(unit.parts().iter().map(|part| part.file.path.clone()));
         let (key, is_spare) = (self.key(unit), is_spare || !unit.times.is_unbounded());
         let states = pinned.states();
@@ -316,7 +334,10 @@ impl Run {
         times: Times,
         is_spare: bool,
     ) -> Result<Option<State>> {
-        let ahead = self.gather.ahead.as_ref();
+        let (ahead, times) = (
+            self.gather.ahead.as_ref(),
+            self.gather.recipe.applied(times),
+        );
         if ahead.is_some_and(|ahead| !times.is_unbounded() || ahead.lock().is_futile) {
             return Ok(None);
         }

@@ -32,6 +32,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::times::Times;
 use crate::codec::{Codec, encode};
+use crate::packs::aggregate::Packer;
 use crate::plans::{self, Plan};
 use crate::scan::lake::Scan;
 use crate::scan::lake::portable::{FilePart, LakeScan};
@@ -142,6 +143,19 @@ impl Recipe {
             None => (recipe.shared_key, text.len()),
         };
         Ok((recipe, times))
+    }
+
+    /// The states of a packer do not shrink when they are merged or compressed.
+    pub(super) fn packer(&self) -> Option<&Packer> {
+        Packer::of(&self.calls)
+    }
+
+    /// The bounds that a scan of one slice applies, of those that cut it.
+    pub(super) fn applied(&self, times: Times) -> Times {
+        match self.packer() {
+            Some(packer) if packer.may_exceed_range => Times::default(),
+            _ => times,
+        }
     }
 
     /// The key of the same recipe with this value.

@@ -12,6 +12,7 @@ use arrow::ipc::{CompressionType, MetadataVersion};
 use bytes::Bytes;
 use datafusion::common::Result;
 
+use super::recipe::Recipe;
 use crate::runtime::width;
 
 /// A smaller state is not compressed.
@@ -25,7 +26,8 @@ pub(super) fn relabelled(batch: &RecordBatch, schema: &SchemaRef) -> Result<Reco
     )?)
 }
 
-pub(super) fn encode(batches: &[RecordBatch], schema: &SchemaRef) -> Result<Bytes> {
+pub(super) fn encode(batches: &[RecordBatch], recipe: &Recipe) -> Result<Bytes> {
+    let schema = &recipe.schema;
     let all = width::compact(concat_batches(schema, batches)?)?;
     if all.num_rows() == 0 {
         return Ok(Bytes::new());
@@ -33,7 +35,8 @@ pub(super) fn encode(batches: &[RecordBatch], schema: &SchemaRef) -> Result<Byte
     let fields = schema.fields().iter();
     let fields = fields.map(|field| Field::new("", field.data_type().clone(), true));
     let nameless = Arc::new(Schema::new(Vec::from_iter(fields)));
-    let compression = (width::of_batch(&all) > PLAIN_BYTES_MAX).then_some(CompressionType::ZSTD);
+    let shrinks = width::of_batch(&all) > PLAIN_BYTES_MAX && recipe.packer().is_none();
+    let compression = shrinks.then_some(CompressionType::ZSTD);
     let options = IpcWriteOptions::try_new(8, false, MetadataVersion::V5)?;
     let options = options.try_with_compression(compression)?;
     let mut writer = StreamWriter::try_new_with_options(Vec::new(), &nameless, options)?;

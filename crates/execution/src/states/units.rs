@@ -50,6 +50,7 @@ impl Unit {
         times: Times,
         now_us: i64,
         is_prepared: bool,
+        has_periods: bool,
     ) -> Vec<Self> {
         let bounds = || {
             parts
@@ -79,12 +80,17 @@ impl Unit {
             ..times
         };
         // A settled hour has few files. To merge and keep their states costs more than to read them.
-        let periods_us = if is_prepared {
-            &PERIODS_US[..1]
-        } else {
-            &PERIODS_US
+        let periods_us = match (has_periods, is_prepared) {
+            (false, _) => &[],
+            (true, true) => &PERIODS_US[..1],
+            (true, false) => &PERIODS_US,
         };
         in_periods(files.collect(), periods_us, ended)
+    }
+
+    /// The unit of all rows of a part.
+    pub(super) fn uncut(part: &FilePart) -> Self {
+        Self::of_part(part.clone(), Times::default(), Rows::Slices)
     }
 
     /// A hash that stays the same while the start of a range moves through the unit.

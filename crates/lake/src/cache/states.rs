@@ -31,6 +31,7 @@ pub struct States {
     bytes_max: usize,
     kept: Arc<Mutex<Kept>>,
     disk: Option<Arc<Disk>>,
+    disk_bytes_max: u64,
 }
 
 #[derive(Debug, Default)]
@@ -65,10 +66,12 @@ impl States {
             bytes_max,
             kept: Arc::default(),
             disk: None,
+            disk_bytes_max: 0,
         }
     }
 
     pub(crate) fn open_folder(&mut self, disk: DiskCache, build: u64) {
+        self.disk_bytes_max = disk.bytes_max;
         self.disk = Folder::open(disk, "states").map(|folder| Arc::new(Disk { folder, build }));
     }
 
@@ -76,6 +79,12 @@ impl States {
     #[must_use]
     pub fn state_bytes_max(&self) -> usize {
         self.bytes_max / STATE_SHARE
+    }
+
+    /// The size of all states that it can hold.
+    #[must_use]
+    pub fn capacity_bytes(&self) -> u64 {
+        self.disk_bytes_max.max(self.bytes_max as u64)
     }
 
     /// The memory in use.

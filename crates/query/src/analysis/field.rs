@@ -139,6 +139,17 @@ impl Actor {
         let field = field.to_owned();
         Ok(Self { id, field })
     }
+
+    #[must_use]
+    pub fn is_person(&self) -> bool {
+        self.field == computed::PERSON_ID
+    }
+
+    /// The field that its timelines read. Those of persons are made of the stored ids.
+    #[must_use]
+    pub fn followed(&self) -> &str {
+        if self.is_person() { "" } else { &self.field }
+    }
 }
 
 /// The computed columns that these fields and conditions name.

@@ -94,9 +94,3 @@ pub fn total(rows: &RecordBatch, column: &str) -> u64 {
             .sum()
     })
 }
-
-/// Whether this attempt spills, because the one in memory did not fit.
-#[must_use]
-pub fn is_spilling() -> bool {
-    crate::runtime::Scope::current().is_spilling()
-}

@@ -1,10 +1,7 @@
 //! The table that an analysis reads, and which part of it is where.
 
-use std::sync::Arc;
-
-use arrow::datatypes::DataType;
 use datafusion::execution::SendableRecordBatchStream;
-use datafusion::logical_expr::{Expr, cast};
+use datafusion::logical_expr::Expr;
 use datafusion::prelude::{DataFrame, SessionContext, lit};
 use watershed_schema::{Seq, TenantId, proto};
 use watershed_supervision::boxed;
@@ -12,6 +9,7 @@ use watershed_supervision::boxed;
 use super::field::is_hot;
 use super::range::{self, Range};
 use crate::computed::Needs;
+use crate::computed::packings::Packings;
 use crate::scan::events::Events;
 use crate::{Engine, HotRange, QueryError, condition, session};
 
@@ -24,6 +22,10 @@ pub struct Source {
     pub events: DataFrame,
     /// The limit of the query.
     pub memory_bytes: usize,
+    /// The same events without the columns that depend on others.
+    pub(super) rows: DataFrame,
+    pub(super) packings: Packings,
+    pub(super) needs: Needs,
     tiers: Tiers,
     shards: Vec<proto::ShardCoverage>,
 }
@@ -48,8 +50,6 @@ impl Source {
         events.progress.begin();
         events.subset.clone_from(&engine.subset);
         let of = |error| QueryError::of(error, engine.limits.memory_bytes);
-        let session =
-            session::for_queries(engine.limits.memory_bytes, engine.partitions()).map_err(of)?;
         let has_lake = events
             .pinned
             .as_ref()
@@ -61,11 +61,25 @@ impl Source {
             (_, false) => Tiers::Hot,
         };
         let shards = shards(&events);
-        let events = session.read_table(Arc::new(events)).map_err(of)?;
-        let events = engine.with_computed(tenant, needs, events, None).await?;
+        let packings = Packings::of(engine, events).map_err(of)?;
+        let (scan, of_rows) = (&packings.scan, needs.of_rows());
+        let rows = engine
+            .with_computed(tenant, &of_rows, scan.clone(), None)
+            .await?;
+        let events = match needs.reads_other_events() {
+            true => {
+                engine
+                    .with_computed(tenant, needs, scan.clone(), None)
+                    .await?
+            }
+            false => rows.clone(),
+        };
         Ok(Self {
-            session,
+            session: packings.session.clone(),
             events,
+            rows,
+            packings,
+            needs: needs.clone(),
             memory_bytes: engine.limits.memory_bytes,
             tiers,
             shards,
@@ -97,14 +111,6 @@ impl Source {
         };
         let hot = (self.tiers == Tiers::Both).then(hot).flatten();
         std::iter::once(all).chain(hot).collect()
-    }
-
-    /// Columns that add up to the same as [`Source::tallies`], for rows that are not aggregated.
-    pub fn row_tallies() -> [Expr; 2] {
-        [
-            lit(1_i64).alias(EVENTS),
-            cast(is_hot(), DataType::Int64).alias(HOT),
-        ]
     }
 
     pub fn coverage(&self, range: &Range, now_us: i64, events: u64, hot: u64) -> proto::Coverage {

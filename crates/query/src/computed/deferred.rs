@@ -158,7 +158,7 @@ impl Lookup<'_> {
         }
         let mut links = self.engine.link_cache.empty().links;
         if !ids.is_empty() {
-            for kind in [Kind::BothIds, Kind::Alias] {
+            for kind in Kind::ALL {
                 let mut rows = self.link_rows(kind, one_of(kind.parts().0, &ids)).await?;
                 while let Some(batch) = rows.try_next().await.ok()? {
                     read_links::add(&mut links, &batch);
@@ -202,7 +202,7 @@ impl Lookup<'_> {
     async fn devices_of(&self, persons: &[String]) -> Option<Ids> {
         let mut ids =
             (persons.len() <= IDS_MAX).then(|| Ids::from_iter(persons.iter().cloned()))?;
-        for kind in [Kind::BothIds, Kind::Alias] {
+        for kind in Kind::ALL {
             let mut rows = self
                 .link_rows(kind, one_of(column(Column::ActorId), persons))
                 .await?;

@@ -8,7 +8,7 @@ use datafusion::sql::sqlparser::tokenizer::{Token, Tokenizer};
 use watershed_grouping::fingerprints_in;
 use watershed_schema::Column;
 
-use super::{GROUP, NAMES, PERSON};
+use super::{GROUP, NAMES, PERSON, PERSON_ID};
 use crate::persons::Keys;
 use crate::search_text;
 
@@ -21,7 +21,9 @@ pub struct Needs {
     names: Vec<&'static str>,
     /// The names that the request gives to something else.
     pub(super) taken: Vec<&'static str>,
-    pub(super) person_keys: Keys,
+    /// Whether it may compare `person_id` with some values.
+    pub(super) names_persons: bool,
+    pub(crate) person_keys: Keys,
     pub(super) group_keys: Keys,
     /// The fingerprints in its constants and parameters.
     pub(crate) fingerprints: BTreeSet<String>,
@@ -70,6 +72,9 @@ impl Needs {
     }
 
     fn add_name(&mut self, name: &'static str, before: &[&Token], after: &[&Token]) {
+        let is_in = matches!(after, [Token::Word(next), ..] if next.keyword == Keyword::IN);
+        let is_compared = is_in || [before.last(), after.first()].contains(&Some(&&Token::Eq));
+        self.names_persons |= name == PERSON_ID && is_compared;
         let keys = match (name, after) {
             (GROUP, [Token::Word(next), ..]) if next.keyword == Keyword::BY => return,
             (GROUP, _) => Some(&mut self.group_keys),
@@ -105,7 +110,16 @@ impl Needs {
             .partition(|name| columns.contains(name));
     }
 
-    pub(super) fn has(&self, name: &str) -> bool {
+    /// The same without the columns that depend on other events.
+    pub(crate) fn of_rows(&self) -> Self {
+        let mut own = self.clone();
+        own.names.retain(|name| !NAMES[..4].contains(name));
+        own
+    }
+
+    /// Whether it names this computed column.
+    #[must_use]
+    pub fn has(&self, name: &str) -> bool {
         self.names.contains(&name)
     }
 

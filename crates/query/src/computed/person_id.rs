@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use datafusion::common::{Result, ScalarValue};
+use datafusion::common::{Result, ScalarValue, TableReference};
 use datafusion::datasource::provider_as_source;
 use datafusion::functions::string::expr_fn::octet_length;
 use datafusion::functions_aggregate::expr_fn::first_value;
@@ -24,6 +24,19 @@ pub(super) struct Resolver {
     pub(super) all_time: DataFrame,
 }
 
+/// The events of a plain scan, and the name of its table.
+pub(super) fn scanned(
+    tenant: &TenantId,
+    scan: &DataFrame,
+) -> Result<(Events, TableReference), QueryError> {
+    let scanned = match scan.logical_plan() {
+        LogicalPlan::TableScan(scan) => Events::of(scan).map(|it| (it, scan.table_name.clone())),
+        _ => None,
+    };
+    let scanned = scanned.filter(|(events, _)| events.tenant == *tenant);
+    scanned.ok_or_else(|| QueryError::internal("not a scan of events"))
+}
+
 impl Resolver {
     /// A resolver with at least the links of these events.
     pub(super) async fn of(
@@ -32,13 +45,7 @@ impl Resolver {
         events: &DataFrame,
         deferred: Option<&DeferredLinks>,
     ) -> Result<Self, QueryError> {
-        let scanned = match events.logical_plan() {
-            LogicalPlan::TableScan(scan) => Events::of(scan).map(|it| (it, &scan.table_name)),
-            _ => None,
-        };
-        let scanned = scanned.filter(|(events, _)| events.tenant == *tenant);
-        let (mut scanned, name) =
-            scanned.ok_or_else(|| QueryError::internal("not a scan of events"))?;
+        let (mut scanned, name) = scanned(tenant, events)?;
         let (links, has_links) = match deferred.and_then(|deferred| deferred.of(&scanned)) {
             Some(links) => (links, true),
             None => match Box::pin(engine.links(scanned.clone())).await {
@@ -47,8 +54,7 @@ impl Resolver {
             },
         };
         (scanned.is_of_all_time, scanned.progress) = (true, Progress::default());
-        let scan =
-            LogicalPlanBuilder::scan(name.clone(), provider_as_source(Arc::new(scanned)), None);
+        let scan = LogicalPlanBuilder::scan(name, provider_as_source(Arc::new(scanned)), None);
         let plan = scan.and_then(LogicalPlanBuilder::build);
         let (state, _) = events.clone().into_parts();
         Ok(Self {
@@ -72,7 +78,7 @@ impl Resolver {
             );
         }
         let person = coalesce(vec![self.real(user), col(VALUE), self.real(device)]);
-        let key = Column::AnonymousId.name();
+        let key = column(Column::AnonymousId);
         joined(events, key, self.owners()?, person.alias(PERSON_ID))
     }
 

@@ -14,11 +14,14 @@ use watershed_lake::{FileFilter, FileToRead, Since, Version, Watermark};
 use watershed_memory::Purpose;
 use watershed_schema::{Column, EventType, Seq, ShardId};
 
+use super::packings::Packings;
 use crate::functions::JSON_GET;
+use crate::packs::Pack;
 use crate::persons::{Known, Links};
 use crate::runtime::{Attempts, cores};
 use crate::scan::events::{Events, LAG_EVENTS_MAX};
 use crate::session::{self, Executable};
+use crate::timelines::PARTS;
 use crate::{Engine, HotRange, Progress, QueryError};
 
 /// The reading outlives the query that started it, so a long history is read only once.
@@ -36,6 +39,8 @@ pub(super) enum Kind {
 }
 
 impl Kind {
+    pub(super) const ALL: [Self; 2] = [Self::BothIds, Self::Alias];
+
     /// The anonymous id of such an event, and the condition for being one.
     pub(super) fn parts(self) -> (Expr, Expr) {
         let column = |column: Column| col(column.name());
@@ -86,7 +91,7 @@ impl Engine {
             return Ok(Arc::clone(&known.links));
         }
         (events.is_of_all_time, events.progress) = (true, Progress::default());
-        let engine = self.clone();
+        let engine = self.watched(Progress::default());
         let reading = self.spawn(Purpose::Query, DEADLINE, async move {
             let mut attempts = Attempts::begin();
             loop {
@@ -146,7 +151,7 @@ impl Engine {
         let ranges = events.ranges.iter().map(unseen);
         let ranges: Vec<_> = ranges.filter(|range| range.trimmed < range.to).collect();
         // The hot tier comes first, before it is trimmed.
-        for kind in [Kind::BothIds, Kind::Alias] {
+        for kind in Kind::ALL {
             if !ranges.is_empty() {
                 let no_files = vec![Vec::new(); events.tables().len()];
                 let part = events.restricted(ranges.clone(), no_files);
@@ -159,11 +164,14 @@ impl Engine {
             .filter_map(|(shard, seen, end)| (seen < end).then_some((shard, seen)))
             .collect();
         if let Some(from) = behind.values().min() {
-            for kind in [Kind::BothIds, Kind::Alias] {
+            for kind in Kind::ALL {
                 let files = files(events, kind, &behind).await?;
                 if files.iter().any(|files| !files.is_empty()) {
                     let part = events.restricted(Vec::new(), files);
-                    self.read_part(part, kind, *from, known).await?;
+                    match *from {
+                        Seq::FIRST => Box::pin(self.read_packs(part, kind, known)).await?,
+                        from => self.read_part(part, kind, from, known).await?,
+                    }
                 }
             }
         }
@@ -174,6 +182,26 @@ impl Engine {
         }
         known.lake_changed = events.lake_changed;
         Ok(())
+    }
+
+    /// Reads whole files, whose states are cached.
+    async fn read_packs(
+        &self,
+        files: Events,
+        kind: Kind,
+        known: &mut Known,
+    ) -> Result<(), QueryError> {
+        let of = |error| QueryError::of(error, self.limits.memory_bytes);
+        let all = Packings::of(self, files).map_err(of)?;
+        let mut take =
+            |_, pack: &Pack<'_>| match Links::learn_pack(&mut known.links, pack, &(0..PARTS))
+                .map_err(of)?
+            {
+                true => self.link_cache.fit(Arc::make_mut(&mut known.links)),
+                false => Ok(()),
+            };
+        all.read(vec![all.links(kind).map_err(of)?], &mut take)
+            .await
     }
 
     async fn read_part(
@@ -214,18 +242,15 @@ impl Engine {
     }
 }
 
-/// Returns whether the links have changed. They are copied only then, and only if a query holds them.
+/// Returns whether the links have changed.
 pub(super) fn add(links: &mut Arc<Links>, rows: &RecordBatch) -> bool {
     let [devices, users] = [0, 1].map(|at| rows.column(at).as_string::<i32>());
     let times = rows.column(2).as_primitive::<TimestampMicrosecondType>();
     let mut has_changed = false;
     for ((device, user), at_us) in devices.iter().zip(users).zip(times) {
         let at_us = at_us.unwrap_or(i64::MAX);
-        if let Some((device, user)) = device.zip(user)
-            && links.lacks(device, user, at_us)
-        {
-            Arc::make_mut(links).add(device, user, at_us);
-            has_changed = true;
+        if let Some((device, user)) = device.zip(user) {
+            has_changed |= Links::learn(links, device, user, at_us);
         }
     }
     has_changed

@@ -17,6 +17,7 @@ use crate::functions::{
 };
 
 pub(crate) const SAMPLE_WEIGHT: &str = "sample_weight";
+pub(crate) const PRODUCT_TYPES: [EventType; 2] = [EventType::Track, EventType::Page];
 
 /// The expression of such a column.
 pub(crate) fn value(name: &str, needs: &Needs) -> Result<Option<Expr>> {
@@ -103,9 +104,12 @@ fn is_error() -> Expr {
 
 /// Events that are something a user did: what "any event" means.
 pub fn is_product_event() -> Expr {
-    let types = [EventType::Track, EventType::Page].map(|kind| lit(kind.as_str()));
-    let has_type = column(Column::EventType).in_list(types.into(), false);
-    has_type.and(!is_identity_call())
+    has_product_type().and(!is_identity_call())
+}
+
+pub(crate) fn has_product_type() -> Expr {
+    let types = PRODUCT_TYPES.map(|kind| lit(kind.as_str()));
+    column(Column::EventType).in_list(types.into(), false)
 }
 
 /// Segment's calls that describe a user.

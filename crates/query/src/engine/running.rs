@@ -120,7 +120,7 @@ impl Engine {
             };
             let expired = async {
                 sleep_until(start + deadline).await;
-                if !work.scope.is_spilling() {
+                if !work.scope.uses_disk() {
                     return deadline;
                 }
                 if let Some(request) = &request {

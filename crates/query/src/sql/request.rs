@@ -289,9 +289,8 @@ impl Request {
         let events = session.table(EVENTS).await.map_err(failed)?;
         let persons = self
             .engine
-            .persons(&self.tenant, events, Some(&self.links))
-            .await?
-            .into_view();
+            .persons(&self.tenant, events, &self.needs(), Some(&self.links))
+            .await?;
         session
             .register_table(PERSONS, persons)
             .map(drop)

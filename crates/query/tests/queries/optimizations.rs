@@ -58,6 +58,10 @@ fn case(optimization: Optimization) -> (Option<&'static str>, Sign) {
             "SELECT date_trunc('hour', timestamp), count(*) FROM events GROUP BY 1 ORDER BY 1",
             Sign::None,
         ),
+        Optimization::PreparedPacks => (
+            "SELECT events, count(*) FROM persons GROUP BY 1 ORDER BY 1",
+            Sign::Plan("StreamingTableExec"),
+        ),
         Optimization::FileConstants => ("SELECT max(service_name) FROM events", Sign::FewerReads),
         Optimization::Dictionaries => (
             "SELECT count(*) FROM events WHERE upper(event_name) = 'NAME 1'",

@@ -1,30 +1,26 @@
 //! Retention: cohorts by the period of the first anchor event, and their activity afterwards.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use arrow::array::{Array as _, AsArray as _, RecordBatch};
-use arrow::datatypes::TimestampMicrosecondType;
-use datafusion::functions_aggregate::expr_fn::first_value;
-use datafusion::logical_expr::{AggregateUDF, Expr, ExprFunctionExt as _};
-use datafusion::prelude::{DataFrame, col};
 use watershed_query::QueryError;
 use watershed_query::analysis::field::{self, Actor, Field};
 use watershed_query::analysis::range::{self, Range};
-use watershed_query::analysis::run::Analysis;
 use watershed_query::analysis::source::Source;
-use watershed_query::analysis::{Calendar, CohortRetention, CohortRule, Grain, Needs, filter};
-use watershed_schema::{Column, DAY_US, proto};
+use watershed_query::analysis::timelines::{Report, Selection};
+use watershed_query::analysis::{
+    ByTime, Calendar, CohortRule, Grain, Needs, Texts, Timeline, filter,
+};
+use watershed_schema::{DAY_US, proto};
 
 use super::POINTS_MAX;
-use super::step::{Step, any_name};
+use super::step::Step;
 
 #[derive(Debug)]
 pub(crate) struct CohortSpec {
     anchor: Step,
     activity: Step,
     rule: CohortRule,
-    actor: Expr,
+    actor: Actor,
     by: Option<Field>,
     /// Whether anchors before the range count.
     is_first_ever: bool,
@@ -38,11 +34,13 @@ pub(crate) struct CohortSpec {
 #[derive(Debug, Default)]
 pub(crate) struct Cohorts {
     counts: BTreeMap<Key, Counts>,
-    text_bytes: usize,
+    periods: ByTime,
+    /// The periods in which the last actor was active.
+    active: Vec<bool>,
 }
 
-/// Whether the group is missing, the group, and the beginning of the period in microseconds.
-type Key = (bool, String, i64);
+/// The numbers of the group and of the period.
+type Key = (u32, i64);
 
 #[derive(Clone, Debug)]
 struct Counts {
@@ -52,8 +50,8 @@ struct Counts {
     active: Vec<u64>,
 }
 
-const COHORT: &str = "_cohort";
-const GROUP: &str = "_group";
+const ANCHOR: u32 = 1;
+const ACTIVITY: u32 = 2;
 
 impl CohortSpec {
     pub(crate) fn of(request: &proto::CohortRequest, now_us: i64) -> Result<Self, QueryError> {
@@ -91,7 +89,7 @@ impl CohortSpec {
         let conditions = [&filters, &anchor.filters, &activity.filters];
         Ok(Self {
             needs: field::needs(
-                &[&actor.field, &request.by],
+                &[actor.followed(), &request.by],
                 conditions.into_iter().flatten(),
             ),
             anchor,
@@ -104,7 +102,7 @@ impl CohortSpec {
                 periods,
                 is_rolling: request.rolling,
             },
-            actor: actor.id,
+            actor,
             by,
             is_first_ever: request.first != "in_range",
             filters,
@@ -113,22 +111,16 @@ impl CohortSpec {
         })
     }
 
-    /// The events of the range and, to recognise actors that are not new, earlier anchors.
-    fn times(&self, anchor: Expr) -> Option<Expr> {
-        let Some(from_us) = self.range.from_us.filter(|_| self.is_first_ever) else {
-            return self.watched.condition();
-        };
-        let has_begun = col(Column::Timestamp.name()).gt_eq(range::literal(from_us));
-        let until = Range {
-            from_us: None,
-            ..self.watched
-        }
-        .condition();
-        Some(until.into_iter().fold(has_begun.or(anchor), Expr::and))
-    }
-
-    pub(crate) fn answer(&self, cohorts: Cohorts, now_us: i64) -> Vec<proto::Cohort> {
-        let reported = |((is_none, group, start_us), counts): (Key, Counts)| {
+    pub(crate) fn answer(
+        &self,
+        cohorts: Cohorts,
+        texts: &Texts,
+        now_us: i64,
+    ) -> Vec<proto::Cohort> {
+        let mut all = Vec::from_iter(cohorts.counts);
+        all.sort_by_key(|((label, period), _)| (*label == 0, texts.text(*label), *period));
+        let reported = |((label, period), counts): (Key, Counts)| {
+            let start_us = self.rule.calendar.start(period);
             let entry = |(period, active): (usize, &u64)| proto::CohortEntry {
                 actors: *active,
                 share: *active as f64 / counts.actors as f64,
@@ -140,10 +132,10 @@ impl CohortSpec {
                 start: range::text(start_us),
                 actors: counts.actors,
                 entries,
-                group: (!is_none).then_some(group),
+                group: texts.text(label).map(str::to_owned),
             }
         };
-        cohorts.counts.into_iter().map(reported).collect()
+        all.into_iter().map(reported).collect()
     }
 
     /// Behind the last moment whose events are all there.
@@ -167,102 +159,80 @@ impl CohortSpec {
     }
 }
 
-impl Analysis for CohortSpec {
+impl Report for CohortSpec {
     type Fold = Cohorts;
 
     fn needs(&self) -> &Needs {
         &self.needs
     }
 
-    fn plan(&self, source: &Source) -> Result<DataFrame, QueryError> {
-        let of = |error| QueryError::of(error, 0);
-        let mut anchor = self.anchor.condition(source)?;
-        if let Some(to_us) = self.range.to_us.filter(|_| self.watched != self.range) {
-            anchor = anchor.and(col(Column::Timestamp.name()).lt_eq(range::literal(to_us)));
-        }
-        let of_first_anchor = |by: &Field| {
-            let order = [Column::Timestamp, Column::Shard, Column::Sequence]
-                .map(|column| col(column.name()).sort(true, true));
-            let first = first_value(by.text(), Vec::new()).order_by(order.into());
-            first.filter(anchor.clone()).build()
-        };
-        let group = self
-            .by
-            .as_ref()
-            .map(of_first_anchor)
-            .transpose()
-            .map_err(of)?;
-        let arguments = vec![
-            col(Column::Timestamp.name()),
-            anchor.clone(),
-            self.activity.condition(source)?,
+    fn selection(&self, source: &Source) -> Result<Selection, QueryError> {
+        let steps = vec![
+            self.anchor.followed(source)?,
+            self.activity.followed(source)?,
         ];
-        let cohort = Arc::new(AggregateUDF::from(CohortRetention::with(self.rule)))
-            .call(arguments)
-            .alias(COHORT);
-        let filters = filter::all_of("filters", &self.filters, source)?;
-        let known = self.actor.clone().is_not_null();
-        let names = any_name([&self.anchor, &self.activity]);
-        let conditions = self
-            .times(anchor)
-            .into_iter()
-            .chain(filters)
-            .fold(names, Expr::and)
-            .and(known);
-        let aggregates = std::iter::once(cohort)
-            .chain(group.map(|group| group.alias(GROUP)))
-            .chain(source.tallies())
-            .collect();
-        let events = source.events.clone().filter(conditions).map_err(of)?;
-        events
-            .aggregate(vec![self.actor.clone().alias("_actor")], aggregates)
-            .map_err(of)
+        let filter = filter::all_of("filters", &self.filters, source)?;
+        Ok(Selection {
+            label: self.by.as_ref().map(Field::text),
+            labels_first_step: true,
+            // They tell the actors that are not new.
+            has_earlier: self.is_first_ever,
+            is_ordered: false,
+            ..Selection::of(&self.actor, self.watched, filter, steps)
+        })
     }
 
-    fn take(&self, cohorts: &mut Cohorts, rows: &RecordBatch) -> Result<(), QueryError> {
-        let missing = || QueryError::Internal("the cohorts are missing".to_owned());
-        let found = rows.column_by_name(COHORT).ok_or_else(missing)?.as_struct();
-        let (starts, firsts) = (found.column(0), found.column(1));
-        let starts = starts.as_primitive::<TimestampMicrosecondType>();
-        let firsts = firsts.as_primitive::<TimestampMicrosecondType>();
-        let active = found.column(2).as_list::<i32>();
-        let groups = rows.column_by_name(GROUP);
-        let groups = groups.map(|groups| groups.as_string::<i32>());
-        let from_us = self.range.from_us.unwrap_or(i64::MIN);
-        let is_new = |row: &usize| found.is_valid(*row) && firsts.value(*row) >= from_us;
-        for row in (0..rows.num_rows()).filter(is_new) {
-            let group = groups.filter(|groups| groups.is_valid(row));
-            let text = group.map_or("", |groups| groups.value(row));
-            let key = (group.is_none(), text.to_owned(), starts.value(row));
-            let empty = || Counts {
+    fn take(&self, cohorts: &mut Cohorts, actor: &Timeline) -> Result<usize, QueryError> {
+        let (Range { from_us, to_us, .. }, rule) = (self.range, &self.rule);
+        let anchors = actor
+            .events
+            .iter()
+            .filter(|event| event.steps & ANCHOR != 0);
+        let is_new =
+            |at_us| (from_us.unwrap_or(i64::MIN)..=to_us.unwrap_or(i64::MAX)).contains(&at_us);
+        if let Some(first) =
+            (anchors.min_by_key(|event| event.place())).filter(|first| is_new(first.at_us))
+        {
+            let mut period_of = |at_us| {
+                cohorts
+                    .periods
+                    .get(at_us, |at_us| rule.calendar.index(at_us))
+            };
+            let counts = cohorts.counts.entry((first.label, period_of(first.at_us)));
+            let counts = counts.or_insert_with(|| Counts {
                 actors: 0,
                 newest_us: i64::MIN,
-                active: vec![0; self.rule.periods],
-            };
-            let counts = cohorts.counts.entry(key).or_insert_with(empty);
-            if counts.actors == 0 {
-                cohorts.text_bytes += text.len();
-            }
+                active: vec![0; rule.periods],
+            });
             counts.actors += 1;
-            counts.newest_us = counts.newest_us.max(firsts.value(row));
-            let periods = active.value(row);
-            periods
-                .as_boolean()
-                .values()
-                .set_indices()
-                .for_each(|period| counts.active[period] += 1);
+            counts.newest_us = counts.newest_us.max(first.at_us);
+            let mut moment = |at_us| {
+                if rule.is_rolling {
+                    at_us
+                } else {
+                    period_of(at_us)
+                }
+            };
+            let anchor = moment(first.at_us);
+            cohorts.active.clear();
+            cohorts.active.resize(rule.periods, false);
+            for event in actor
+                .events
+                .iter()
+                .filter(|event| event.steps & ACTIVITY != 0)
+            {
+                if let Some(period) = rule.period(anchor, moment(event.at_us)) {
+                    counts.active[period] += u64::from(!cohorts.active[period]);
+                    cohorts.active[period] = true;
+                }
+            }
         }
-        if cohorts.counts.len() * self.rule.periods <= POINTS_MAX {
-            return Ok(());
+        if cohorts.counts.len() * rule.periods > POINTS_MAX {
+            return Err(QueryError::invalid(
+                if self.by.is_some() { "by" } else { "periods" },
+                format!("more than {POINTS_MAX} values in the result: choose a shorter time"),
+            ));
         }
-        Err(QueryError::invalid(
-            if self.by.is_some() { "by" } else { "periods" },
-            format!("more than {POINTS_MAX} values in the result: choose a shorter time"),
-        ))
-    }
-
-    fn bytes(&self, cohorts: &Cohorts) -> usize {
-        cohorts.counts.len() * (size_of::<Counts>() + 128 + self.rule.periods * size_of::<u64>())
-            + cohorts.text_bytes
+        Ok(cohorts.counts.len() * (size_of::<Counts>() + 128 + rule.periods * size_of::<u64>()))
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use watershed_query::QueryError;
+use watershed_query::analysis::Texts;
 use watershed_schema::proto;
 
 use super::funnel::{Attempt, Funnel};
@@ -13,7 +14,7 @@ use super::watch::Curve;
 /// group of the best attempt would depend on the outcome.
 #[derive(Debug, Default)]
 pub(super) struct Arrivals {
-    groups: BTreeMap<Option<String>, Actors>,
+    groups: BTreeMap<u32, Actors>,
     pub(super) bytes: usize,
 }
 
@@ -26,9 +27,8 @@ struct Actors {
 
 impl Arrivals {
     pub(super) fn add(&mut self, attempt: &Attempt<'_>) {
-        let group = attempt.arrival_group.map(str::to_owned);
-        let actors = self.groups.entry(group).or_insert_with_key(|group| {
-            self.bytes += 128 + group.as_ref().map_or(0, String::len);
+        let actors = self.groups.entry(attempt.arrival_group).or_insert_with(|| {
+            self.bytes += 128;
             Actors::default()
         });
         actors.times_us.extend_from_slice(attempt.arrivals);
@@ -37,8 +37,8 @@ impl Arrivals {
         self.bytes += size_of_val(attempt.arrivals) + 24;
     }
 
-    fn curve(&self, funnel: &Funnel, group: &proto::FunnelGroup, step: usize) -> Option<Curve> {
-        let actors = self.groups.get(&group.group)?;
+    fn curve(&self, funnel: &Funnel, label: Option<u32>, step: usize) -> Option<Curve> {
+        let actors = self.groups.get(&label?)?;
         let starts = std::iter::once(&0).chain(&actors.ends);
         let watch =
             |(start, end): (&usize, &usize)| funnel.watch(&actors.times_us[*start..*end], 0, step);
@@ -50,7 +50,10 @@ impl Arrivals {
         &self,
         funnel: &Funnel,
         groups: &mut [proto::FunnelGroup],
+        texts: &Texts,
     ) -> Result<(), QueryError> {
+        let label =
+            |one: &proto::FunnelGroup| one.group.as_ref().map_or(Some(0), |text| texts.find(text));
         let name = funnel.baseline.as_str();
         let baseline = (groups.iter())
             .position(|group| name.is_empty() || group.group() == name)
@@ -62,11 +65,11 @@ impl Arrivals {
         let tests = 2 * (groups.len() - 1) * (funnel.steps.len() - 1);
         let ln_p_max = (SIGNIFICANCE / tests as f64).ln();
         for step in 1..funnel.steps.len() {
-            let Some(base) = self.curve(funnel, &groups[baseline], step) else {
+            let Some(base) = self.curve(funnel, label(&groups[baseline]), step) else {
                 break;
             };
             for group in groups.iter_mut().filter(|group| !group.is_baseline) {
-                let Some(own) = self.curve(funnel, group, step) else {
+                let Some(own) = self.curve(funnel, label(group), step) else {
                     continue;
                 };
                 let enough_us =

@@ -12,8 +12,8 @@ mod scans;
 mod signals;
 mod subjects;
 
-use watershed_query::analysis::run::Analysis as _;
 use watershed_query::analysis::source::Source;
+use watershed_query::analysis::timelines::Report as _;
 use watershed_query::analysis::{Attempts, Needs};
 use watershed_query::{Engine, QueryError};
 use watershed_schema::{TenantId, proto};
@@ -56,6 +56,7 @@ impl Dropoff {
         funnel.steps.truncate(step);
         funnel.rules.steps = step;
         let mut needs = funnel.needs().clone();
+        needs.add(&funnel.actor.field);
         (known::CONTEXT
             .iter()
             .chain(&[met::HAS_FAILED, met::IS_SLOW]))
@@ -90,7 +91,7 @@ impl Dropoff {
     ) -> Result<proto::DropoffResponse, QueryError> {
         let source = Source::pin(engine, tenant, &self.needs).await?;
         let mut scans = Scans::new(&source);
-        let (subjects, [events, hot]) = Box::pin(Subjects::of(&self.funnel, &mut scans)).await?;
+        let (subjects, [events, hot]) = Box::pin(Subjects::of(&self.funnel, &source)).await?;
         scans.hold(subjects.bytes())?;
         let (mut counted, mut traced) = (Vec::new(), 0);
         if subjects.count() > 0 {

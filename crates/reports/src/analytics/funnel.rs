@@ -1,33 +1,30 @@
 //! Funnels: the number of actors that reach each step.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray as _, RecordBatch};
-use arrow::datatypes::Int64Type;
-use datafusion::logical_expr::{AggregateUDF, Expr};
-use datafusion::prelude::{DataFrame, col};
+use datafusion::prelude::lit;
 use watershed_query::QueryError;
 use watershed_query::analysis::field::{self, Actor, Field};
 use watershed_query::analysis::range::{self, Range};
-use watershed_query::analysis::run::Analysis;
 use watershed_query::analysis::source::Source;
+use watershed_query::analysis::timelines::{self, Report, Selection};
 use watershed_query::analysis::{
-    Mode, Needs, Rules, STEPS_MAX, Window, WindowFunnel, filter, is_identity_call, percentile,
+    Entry, Mode, Moment, Needs, Rules, STEPS_MAX, Search, Texts, Timeline, Window, filter,
+    is_identity_call, percentile,
 };
-use watershed_schema::{Column, proto};
+use watershed_schema::proto;
 
 use super::POINTS_MAX;
 use super::differences::Arrivals;
 use super::statistics::{share, wilson};
-use super::step::{Step, any_name};
+use super::step::Step;
 use super::watch::Watch;
 
 #[derive(Debug)]
 pub(crate) struct Funnel {
     pub(super) steps: Vec<Step>,
     pub(super) rules: Rules,
-    pub(super) actor: Expr,
+    pub(super) actor: Actor,
     by: Option<Field>,
     pub(super) baseline: String,
     needs: Needs,
@@ -38,10 +35,11 @@ pub(crate) struct Funnel {
     now_us: i64,
 }
 
-/// Groups so far; whoever has no value is last.
+/// The groups so far, by the numbers of their values.
 #[derive(Debug, Default)]
 pub(crate) struct Groups {
-    groups: BTreeMap<(bool, String), Group>,
+    groups: BTreeMap<u32, Group>,
+    search: Option<Box<Search>>,
     arrivals: Arrivals,
     bytes: usize,
 }
@@ -55,9 +53,6 @@ struct Group {
     /// Microseconds from the step before to each step.
     took_us: Vec<Vec<i64>>,
 }
-
-const ATTEMPT: &str = "_attempt";
-pub(super) const ACTOR: &str = "_actor";
 
 fn label<T: Default>(
     what: &str,
@@ -97,7 +92,7 @@ impl Funnel {
         let filters = filter::check("filters", &request.filters)?;
         let conditions = steps.iter().flat_map(|step| &step.filters).chain(&filters);
         Ok(Self {
-            needs: field::needs(&[&actor.field, &request.by], conditions),
+            needs: field::needs(&[actor.followed(), &request.by], conditions),
             rules: Rules {
                 steps: steps.len(),
                 within_us,
@@ -105,7 +100,7 @@ impl Funnel {
                 mode,
             },
             steps,
-            actor: actor.id,
+            actor,
             by,
             baseline: request.baseline.clone(),
             filters,
@@ -154,37 +149,46 @@ impl Funnel {
         }
     }
 
-    fn conditions(&self, source: &Source) -> Result<Expr, QueryError> {
-        let known = self.actor.clone().is_not_null();
-        let mut named = any_name(&self.steps);
-        // If no event may occur between two steps, the others count too.
-        if self.rules.mode == Mode::StrictOrder {
-            named = named.or(!is_identity_call());
-        }
-        let filters = filter::all_of("filters", &self.filters, source)?;
-        let mut range = self.range;
-        if self.follows {
-            range = range.extended(self.window_us(self.steps.len() - 1));
-        }
-        Ok(std::iter::once(named)
-            .chain(range.condition())
-            .chain(filters)
-            .fold(known, |all, one| one.and(all)))
+    /// The progress of an actor; `None` without a first step.
+    pub(super) fn attempt<'a>(
+        &self,
+        search: &'a mut Search,
+        events: &[Entry],
+    ) -> Option<Attempt<'a>> {
+        // No attempt begins after the range.
+        let last_us = self.range.to_us.unwrap_or(i64::MAX);
+        let steps = |event: &Entry| event.steps & !u32::from(event.at_us > last_us);
+        let first = events.iter().find(|event| steps(event) & 1 != 0)?;
+        search.run(events.iter().map(|event| Moment {
+            at_us: event.at_us,
+            steps: steps(event),
+        }));
+        let (times, start) = search.best();
+        Some(Attempt {
+            times,
+            group: events[start].label,
+            arrivals: search.arrivals(),
+            arrival_group: first.label,
+            open_until_us: search.open_until_us(),
+        })
     }
 
-    pub(crate) fn answer(&self, groups: Groups) -> Result<Vec<proto::FunnelGroup>, QueryError> {
+    pub(crate) fn answer(
+        &self,
+        groups: Groups,
+        texts: &Texts,
+    ) -> Result<Vec<proto::FunnelGroup>, QueryError> {
         let (arrivals, mut groups) = (groups.arrivals, groups.groups);
         if self.by.is_none() {
-            groups
-                .entry((true, String::new()))
-                .or_insert_with(|| self.empty_group());
+            groups.entry(0).or_insert_with(|| self.empty_group());
         }
         let mut groups: Vec<_> = groups
             .into_iter()
-            .map(|((is_none, text), group)| self.reported((!is_none).then_some(text), group))
+            .map(|(label, group)| self.reported(texts.text(label).map(str::to_owned), group))
             .collect();
+        groups.sort_by_cached_key(|one| (one.group.is_none(), one.group.clone()));
         if self.by.is_some() && !groups.is_empty() {
-            arrivals.compare(self, &mut groups)?;
+            arrivals.compare(self, &mut groups, texts)?;
         }
         Ok(groups)
     }
@@ -234,91 +238,49 @@ impl Funnel {
 pub(super) struct Attempt<'a> {
     /// The times of the best attempt's steps, and its group.
     times: &'a [i64],
-    group: Option<&'a str>,
+    group: u32,
     /// The times at which any attempt first reached these steps, and the group of the first attempt.
     pub(super) arrivals: &'a [i64],
-    pub(super) arrival_group: Option<&'a str>,
+    pub(super) arrival_group: u32,
     /// The last time at which some attempt can go on.
     open_until_us: i64,
 }
 
-/// The attempt in each row of a funnel's plan.
-pub(super) fn attempts(
-    rows: &RecordBatch,
-) -> Result<impl Iterator<Item = Attempt<'_>>, QueryError> {
-    let attempts = rows.column_by_name(ATTEMPT);
-    let attempts = attempts.ok_or_else(|| QueryError::internal("the attempts are missing"))?;
-    let fields = attempts.as_struct().columns();
-    let [best, first] = [0, 2].map(|at| lists(&fields[at]).zip(fields[at + 1].as_string::<i32>()));
-    let open_until = fields[4].as_primitive::<Int64Type>().values();
-    Ok(best.zip(first).zip(open_until).map(
-        |(((times, group), (arrivals, arrival_group)), open_until_us)| Attempt {
-            times,
-            group,
-            arrivals,
-            arrival_group,
-            open_until_us: *open_until_us,
-        },
-    ))
-}
-
-fn lists(times: &ArrayRef) -> impl Iterator<Item = &[i64]> {
-    let times = times.as_list::<i32>();
-    let all = times.values().as_primitive::<Int64Type>().values();
-    let place = |end: i32| usize::try_from(end).expect("invariant: offsets are not negative");
-    (times.value_offsets().windows(2)).map(move |ends| &all[place(ends[0])..place(ends[1])])
-}
-
-impl Analysis for Funnel {
+impl Report for Funnel {
     type Fold = Groups;
 
     fn needs(&self) -> &Needs {
         &self.needs
     }
 
-    fn plan(&self, source: &Source) -> Result<DataFrame, QueryError> {
-        let of = |error| QueryError::of(error, 0);
-        let mut steps = self
-            .steps
-            .iter()
-            .map(|step| step.condition(source))
-            .collect::<Result<Vec<_>, _>>()?;
-        if let Some(in_range) = self.range.condition().filter(|_| self.follows) {
-            steps[0] = steps[0].clone().and(in_range);
+    fn selection(&self, source: &Source) -> Result<Selection, QueryError> {
+        let steps = self.steps.iter().map(|step| step.followed(source));
+        let mut steps = steps.collect::<Result<Vec<_>, _>>()?;
+        // If no event may occur between two steps, the others count too.
+        if self.rules.mode == Mode::StrictOrder {
+            steps.push(timelines::Step {
+                events: !is_identity_call(),
+                condition: Some(lit(false)),
+            });
         }
-        let place =
-            [Column::Timestamp, Column::Shard, Column::Sequence].map(|column| col(column.name()));
-        let arguments = place
-            .into_iter()
-            .chain(self.by.as_ref().map(Field::text))
-            .chain(steps)
-            .collect();
-        let attempt = Arc::new(AggregateUDF::from(WindowFunnel::attempt(
-            self.rules,
-            self.by.is_some(),
-        )));
-        let aggregates = std::iter::once(attempt.call(arguments).alias(ATTEMPT))
-            .chain(source.tallies())
-            .collect();
-        let events = source
-            .events
-            .clone()
-            .filter(self.conditions(source)?)
-            .map_err(of)?;
-        events
-            .aggregate(vec![self.actor.clone().alias(ACTOR)], aggregates)
-            .map_err(of)
+        let mut range = self.range;
+        if self.follows {
+            range = range.extended(self.window_us(self.steps.len() - 1));
+        }
+        let filter = filter::all_of("filters", &self.filters, source)?;
+        Ok(Selection {
+            label: self.by.as_ref().map(Field::text),
+            labels_first_step: true,
+            ..Selection::of(&self.actor, range, filter, steps)
+        })
     }
 
-    fn take(&self, groups: &mut Groups, rows: &RecordBatch) -> Result<(), QueryError> {
-        for attempt in attempts(rows)? {
-            let (times, split) = (attempt.times, attempt.group);
-            let Some(last) = times.len().checked_sub(1) else {
-                continue;
-            };
-            let key = (split.is_none(), split.unwrap_or_default().to_owned());
+    fn take(&self, groups: &mut Groups, actor: &Timeline) -> Result<usize, QueryError> {
+        let search = (groups.search).get_or_insert_with(|| Box::new(Search::new(self.rules)));
+        if let Some(attempt) = self.attempt(search, &actor.events) {
+            let last = attempt.times.len() - 1;
             groups.bytes += 8 * last;
-            let group = groups.groups.entry(key).or_insert_with(|| {
+            let group = groups.groups.entry(attempt.group).or_insert_with(|| {
                 groups.bytes += 512 + self.steps.len() * 64;
                 self.empty_group()
             });
@@ -329,22 +291,15 @@ impl Analysis for Funnel {
             if self.by.is_some() {
                 groups.arrivals.add(&attempt);
             }
-            times
-                .windows(2)
-                .enumerate()
-                .for_each(|(step, pair)| group.took_us[step + 1].push(pair[1] - pair[0]));
+            for (step, pair) in attempt.times.windows(2).enumerate() {
+                group.took_us[step + 1].push(pair[1] - pair[0]);
+            }
         }
-        if groups.groups.len() * self.steps.len() <= POINTS_MAX {
-            return Ok(());
+        if groups.groups.len() * self.steps.len() > POINTS_MAX {
+            let message = format!("more than {} groups", POINTS_MAX / self.steps.len());
+            return Err(QueryError::invalid("by", message));
         }
-        Err(QueryError::invalid(
-            "by",
-            format!("more than {} groups", POINTS_MAX / self.steps.len()),
-        ))
-    }
-
-    /// Vectors grow to twice of what is in them, and are copied once to be put in order.
-    fn bytes(&self, groups: &Groups) -> usize {
-        (groups.bytes + groups.arrivals.bytes) * 3
+        // Vectors grow to twice of what is in them, and are copied once to be put in order.
+        Ok((groups.bytes + groups.arrivals.bytes) * 3)
     }
 }

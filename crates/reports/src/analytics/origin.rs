@@ -6,10 +6,8 @@ use datafusion::logical_expr::{Expr, cast, when};
 use datafusion::prelude::{coalesce, col, lit};
 use watershed_panels::Origin;
 use watershed_query::QueryError;
-use watershed_query::analysis::URL_HOST;
+use watershed_query::analysis::{Entry, URL_HOST};
 use watershed_schema::{Column, EventType};
-
-use super::journeys::Entry;
 
 /// The computed column that [`page`] reads.
 pub(super) const ROUTE: &str = "http_route";

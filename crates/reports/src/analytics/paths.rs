@@ -3,14 +3,14 @@
 use std::cmp::Reverse;
 
 use datafusion::common::HashMap;
-use datafusion::prelude::{coalesce, col, lit};
+use datafusion::prelude::{coalesce, col};
 use watershed_query::QueryError;
 use watershed_query::analysis::field::{self, Actor, Field};
 use watershed_query::analysis::range::Range;
-use watershed_query::analysis::{Texts, filter};
+use watershed_query::analysis::{Entry, Texts, filter};
 use watershed_schema::{Column, proto};
 
-use super::journeys::{Entry, Journeys, Report, gap_us};
+use super::journeys::{Journeys, Report, gap_us, is_marked};
 use super::origin;
 use super::statistics::share;
 use super::step::Step;
@@ -54,13 +54,16 @@ impl Paths {
             limit: count_or("limit", request.limit, 10, LISTED_MAX)?,
             journeys: Journeys {
                 gap_us: gap_us(&request.gap)?,
-                needs: field::needs(&[&actor.field, field], filters.iter().chain(&step.filters)),
-                actor: actor.id,
+                needs: field::needs(
+                    &[actor.followed(), field],
+                    filters.iter().chain(&step.filters),
+                ),
+                actor,
                 label: Some(match label {
                     Some(label) => coalesce(vec![label, name]),
                     None => name,
                 }),
-                marked: Some((step, lit(""))),
+                marked: Some((step, None)),
                 filters,
                 range: range_of!(request, now_us)?,
                 needs_beginnings: false,
@@ -69,7 +72,7 @@ impl Paths {
     }
 
     fn path<'a>(&self, session: &'a [Entry]) -> Option<&'a [Entry]> {
-        let at = session.iter().position(Entry::is_marked)?;
+        let at = session.iter().position(is_marked)?;
         Some(if self.is_before {
             &session[at.saturating_sub(self.depth)..=at]
         } else {

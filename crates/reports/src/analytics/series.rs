@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use watershed_query::QueryError;
 use watershed_query::analysis::range::Range;
-use watershed_query::analysis::{Calendar, Grain};
+use watershed_query::analysis::{ByTime, Calendar, Grain};
 
 use super::POINTS_MAX;
 
@@ -47,6 +47,12 @@ impl Series {
             from_us: range.from_us,
             to_us: range.to_us.or(range.is_until_now.then_some(now_us)),
         })
+    }
+
+    /// The start of the bucket of a time.
+    #[inline]
+    pub(super) fn bucket(&self, known: &mut ByTime, at_us: i64) -> Option<i64> {
+        (self.every).map(|every| known.get(at_us, |at_us| every.floor(at_us)))
     }
 
     pub(super) fn check_size(&self, points: usize) -> Result<(), QueryError> {

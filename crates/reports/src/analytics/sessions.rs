@@ -6,10 +6,10 @@ use watershed_panels::Origin;
 use watershed_query::QueryError;
 use watershed_query::analysis::field::{self, Actor, Field};
 use watershed_query::analysis::range::{self, Range};
-use watershed_query::analysis::{Texts, filter, percentile};
+use watershed_query::analysis::{ByTime, Entry, Texts, filter, percentile};
 use watershed_schema::proto;
 
-use super::journeys::{Entry, Journeys, Report, gap_us};
+use super::journeys::{Journeys, Report, gap_us};
 use super::origin;
 use super::series::{Point, Series};
 use super::statistics::share;
@@ -23,7 +23,11 @@ pub(super) struct Sessions {
 }
 
 /// By the label and the bucket.
-type Points = BTreeMap<(u32, Option<i64>), Counts>;
+#[derive(Default)]
+pub(super) struct Points {
+    all: BTreeMap<(u32, Option<i64>), Counts>,
+    buckets: ByTime,
+}
 
 #[derive(Default)]
 pub(super) struct Counts {
@@ -53,8 +57,8 @@ impl Sessions {
             series: Series::of(&request.by, &request.every, &range, now_us)?,
             journeys: Journeys {
                 gap_us: gap_us(&request.gap)?,
-                needs: field::needs(&[&actor.field, by], &filters),
-                actor: actor.id,
+                needs: field::needs(&[actor.followed(), by], &filters),
+                actor,
                 label,
                 marked: None,
                 filters,
@@ -70,11 +74,14 @@ impl Sessions {
         points: Points,
         labels: &Texts,
     ) -> Result<Vec<proto::SessionsPoint>, QueryError> {
-        let points = points.into_iter().map(|((label, bucket), counts)| Point {
-            group: labels.text(label).map(str::to_owned),
-            bucket,
-            value: counts.reported(),
-        });
+        let points = points
+            .all
+            .into_iter()
+            .map(|((label, bucket), counts)| Point {
+                group: labels.text(label).map(str::to_owned),
+                bucket,
+                value: counts.reported(),
+            });
         let points = (self.series).filled(points.collect(), &proto::SessionsPoint::default())?;
         let placed = |point: Point<_>| proto::SessionsPoint {
             group: point.group,
@@ -94,18 +101,18 @@ impl Report for Sessions {
 
     fn add(&self, points: &mut Points, actor: u64, session: &[Entry]) -> Result<usize, QueryError> {
         let (first, last) = (session[0], session[session.len() - 1]);
-        let bucket = self.series.every.map(|every| every.floor(first.at_us));
+        let bucket = self.series.bucket(&mut points.buckets, first.at_us);
         let label = if self.is_by_origin {
             origin::of_session(session)
         } else {
             first.label
         };
-        let counts = points.entry((label, bucket)).or_default();
+        let counts = points.all.entry((label, bucket)).or_default();
         counts.actors += u64::from(counts.last_actor.replace(actor) != Some(actor));
         counts.bounces += u64::from(session.len() == 1);
         counts.events += session.len() as u64;
         (counts.durations_ms).push(last.at_us.saturating_sub(first.at_us) as f64 / 1_000.0);
-        self.series.check_size(points.len())?;
+        self.series.check_size(points.all.len())?;
         Ok(2 * size_of::<f64>())
     }
 }

@@ -6,7 +6,7 @@ use datafusion::logical_expr::Expr;
 use datafusion::prelude::{col, lit};
 use watershed_query::QueryError;
 use watershed_query::analysis::source::Source;
-use watershed_query::analysis::{filter, is_product_event};
+use watershed_query::analysis::{filter, is_product_event, timelines};
 use watershed_schema::{Column, proto};
 
 use super::NAME_BYTES_MAX;
@@ -38,11 +38,17 @@ impl Step {
         })
     }
 
+    /// The events of its name, and its filters.
+    pub(crate) fn followed(&self, source: &Source) -> Result<timelines::Step, QueryError> {
+        Ok(timelines::Step {
+            events: named(&self.event),
+            condition: filter::all_of(&format!("{}.filters", self.what), &self.filters, source)?,
+        })
+    }
+
     /// Whether an event is one of these.
     pub(crate) fn condition(&self, source: &Source) -> Result<Expr, QueryError> {
-        let named = any_name([self]);
-        let filters = filter::all_of(&format!("{}.filters", self.what), &self.filters, source)?;
-        Ok(filters.into_iter().fold(named, Expr::and))
+        Ok(self.followed(source)?.whole())
     }
 }
 

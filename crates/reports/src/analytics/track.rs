@@ -1,22 +1,24 @@
 //! One aggregate over events of a name, split by a field and by time.
 
 mod measure;
+mod persons;
 
 use arrow::array::{Array as _, AsArray as _, RecordBatch};
 use arrow::datatypes::TimestampMicrosecondType;
 use datafusion::logical_expr::Expr;
 use datafusion::prelude::{DataFrame, col, lit};
-use watershed_query::QueryError;
 use watershed_query::analysis::field::{self, Field};
 use watershed_query::analysis::range::{self, Range};
 use watershed_query::analysis::run::{Analysis, total};
 use watershed_query::analysis::source::Source;
 use watershed_query::analysis::{Calendar, Needs, TIME_BUCKET, filter};
-use watershed_schema::{Column, proto};
+use watershed_query::{Engine, QueryError};
+use watershed_schema::{Column, TenantId, proto};
 
 use super::series::{Point, Series};
 use super::step;
 use measure::{Measure, SKIPPED};
+use persons::Persons;
 
 #[derive(Debug)]
 pub(crate) struct Track {
@@ -28,14 +30,16 @@ pub(crate) struct Track {
     /// As in the request.
     timezone: String,
     needs: Needs,
-    pub(crate) range: Range,
+    range: Range,
+    /// Whether events without a person count in the coverage and the groups.
+    has_nobody: bool,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Points {
     points: Vec<Point<Option<f64>>>,
     text_bytes: usize,
-    pub(crate) skipped: u64,
+    skipped: u64,
 }
 
 const GROUP: &str = "_group";
@@ -49,7 +53,7 @@ impl Track {
         let measure = Measure::of(request)?;
         let filters = filter::check("filters", &request.filters)?;
         let measured = match &measure {
-            Measure::Unique(actor) => &actor.field,
+            Measure::Unique(actor) => actor.followed(),
             _ => &request.field,
         };
         Ok(Self {
@@ -61,6 +65,45 @@ impl Track {
             series: Series::of(&request.by, &request.every, &range, now_us)?,
             timezone: request.timezone.clone(),
             range,
+            has_nobody: true,
+        })
+    }
+
+    /// The same count of persons, which skips the events without one.
+    pub(crate) fn without_nobody(self) -> Self {
+        Self {
+            has_nobody: false,
+            ..self
+        }
+    }
+
+    pub(crate) async fn run(
+        mut self,
+        engine: &Engine,
+        tenant: &TenantId,
+        now_us: i64,
+    ) -> Result<proto::TrackResponse, QueryError> {
+        // Timelines would keep each of the many spans and lines that have no person.
+        let are_few =
+            !(self.has_nobody && self.event.is_empty()) || self.needs.has("is_product_event");
+        let (points, coverage) = match &self.measure {
+            Measure::Unique(actor) if actor.is_person() && are_few => {
+                let persons = Persons(&self, actor);
+                let (counts, labels, coverage) =
+                    engine.follow(tenant, now_us, &persons, &self.range).await?;
+                (counts.points(&labels), coverage)
+            }
+            measure => {
+                if let Measure::Unique(actor) = measure {
+                    self.needs.add(&actor.field);
+                }
+                engine.analyse(tenant, now_us, &self, &self.range).await?
+            }
+        };
+        Ok(proto::TrackResponse {
+            skipped: points.skipped,
+            points: self.answer(points)?,
+            coverage: Some(coverage),
         })
     }
 
@@ -75,7 +118,7 @@ impl Track {
     }
 
     /// In order, with what has no events filled in.
-    pub(crate) fn answer(&self, points: Points) -> Result<Vec<proto::TrackPoint>, QueryError> {
+    fn answer(&self, points: Points) -> Result<Vec<proto::TrackPoint>, QueryError> {
         let points = self
             .series
             .filled(points.points, &self.measure.of_nothing())?;

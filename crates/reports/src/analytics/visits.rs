@@ -13,10 +13,10 @@ use watershed_panels::Origin;
 use watershed_query::QueryError;
 use watershed_query::analysis::field::{self, Actor, Field};
 use watershed_query::analysis::range::Range;
-use watershed_query::analysis::{Texts, filter};
+use watershed_query::analysis::{Entry, Texts, filter};
 use watershed_schema::proto;
 
-use super::journeys::{Entry, Journeys, Report, gap_us};
+use super::journeys::{Journeys, Report, gap_us, is_marked};
 use super::origin;
 use super::statistics::share;
 use super::step::{ANY, Step};
@@ -128,16 +128,16 @@ impl Visits {
         };
         let conversion = Step::of("conversion", Some(&conversion))?;
         let filters = filter::check("filters", &request.filters)?;
-        let fields = [&actor.field, origin::field(request.by)];
+        let fields = [actor.followed(), origin::field(request.by)];
         Ok(Self {
             is_conversion_named: request.conversion.is_some(),
             limit: request.limit,
             journeys: Journeys {
                 gap_us: gap_us("")?,
                 needs: field::needs(&fields, filters.iter().chain(&conversion.filters)),
-                actor: actor.id,
+                actor,
                 label: Some(origin::label(request.by)?),
-                marked: Some((conversion, price()?)),
+                marked: Some((conversion, Some(price()?))),
                 filters,
                 range: Range {
                     from_us: Some(request.range_us.0),
@@ -202,8 +202,8 @@ impl Report for Visits {
         let label = origin::of_session(session);
         let (visits, converted) = counts.visits.entry(label).or_default();
         *visits += 1;
-        *converted += u64::from(session.iter().any(Entry::is_marked));
-        for entry in session.iter().filter(|entry| entry.is_marked()) {
+        *converted += u64::from(session.iter().any(is_marked));
+        for entry in session.iter().filter(|entry| is_marked(entry)) {
             *counts.prices.entry((label, entry.mark)).or_default() += 1;
         }
         Ok((counts.visits.len() + counts.prices.len() - before) * COUNT_BYTES)

@@ -16,8 +16,6 @@ use crate::functions::arena::{Arena, Grouped};
 
 pub(super) struct CohortGroups {
     rule: CohortRule,
-    /// Arguments before the time.
-    first: usize,
     /// First anchor of each group, microseconds.
     anchors: Vec<Option<i64>>,
     /// Calendar: numbers of the periods; rolling: the times themselves.
@@ -27,10 +25,9 @@ pub(super) struct CohortGroups {
 }
 
 impl CohortGroups {
-    pub(super) fn new(rule: CohortRule, first: usize) -> Self {
+    pub(super) fn new(rule: CohortRule) -> Self {
         Self {
             rule,
-            first,
             anchors: Vec::new(),
             activity: Arena::new(),
             newest: Vec::new(),
@@ -57,23 +54,6 @@ impl CohortGroups {
         }
     }
 
-    /// The period of an actor that contains a value.
-    fn period(&self, anchor_us: i64, value: i64) -> Option<usize> {
-        let CohortRule {
-            calendar,
-            periods,
-            is_rolling,
-        } = self.rule;
-        let period = if is_rolling {
-            (value - anchor_us).div_euclid(calendar.grain.rolling_us())
-        } else {
-            value - calendar.index(anchor_us)
-        };
-        usize::try_from(period)
-            .ok()
-            .filter(|period| *period < periods)
-    }
-
     fn take(&mut self, emit: EmitTo) -> (Vec<Option<i64>>, Grouped<i64>) {
         drop(emit.take_needed(&mut self.newest));
         (
@@ -96,11 +76,8 @@ impl GroupsAccumulator for CohortGroups {
         total: usize,
     ) -> Result<()> {
         self.grow(total);
-        let times = values[self.first].as_primitive::<TimestampMicrosecondType>();
-        let (anchors, activity) = (
-            values[self.first + 1].as_boolean(),
-            values[self.first + 2].as_boolean(),
-        );
+        let times = values[1].as_primitive::<TimestampMicrosecondType>();
+        let (anchors, activity) = (values[2].as_boolean(), values[3].as_boolean());
         for (row, group) in groups.iter().enumerate() {
             if times.is_null(row) || filter.is_some_and(|filter| !is_true(filter, row)) {
                 continue;
@@ -110,12 +87,7 @@ impl GroupsAccumulator for CohortGroups {
                 self.anchor(*group, at_us);
             }
             if is_true(activity, row) {
-                let value = if self.rule.is_rolling {
-                    at_us
-                } else {
-                    self.rule.calendar.index(at_us)
-                };
-                self.active(*group, value)?;
+                self.active(*group, self.rule.moment(at_us))?;
             }
         }
         Ok(())
@@ -147,9 +119,10 @@ impl GroupsAccumulator for CohortGroups {
         let mut periods = vec![false; self.rule.periods];
         for (anchor, values) in anchors.iter().zip(grouped.groups()) {
             periods.fill(false);
+            let anchor = anchor.map(|at_us| self.rule.moment(at_us));
             let found = values
                 .iter()
-                .filter_map(|index| self.period((*anchor)?, grouped.rows[*index as usize]));
+                .filter_map(|index| self.rule.period(anchor?, grouped.rows[*index as usize]));
             found.for_each(|period| periods[period] = true);
             active.append_slice(&periods);
         }
@@ -190,8 +163,8 @@ impl GroupsAccumulator for CohortGroups {
         values: &[ArrayRef],
         filter: Option<&BooleanArray>,
     ) -> Result<Vec<ArrayRef>> {
-        let rows = values[self.first].len();
-        let mut alone = Self::new(self.rule, self.first);
+        let rows = values[1].len();
+        let mut alone = Self::new(self.rule);
         alone.update_batch(values, &(0..rows).collect::<Vec<_>>(), filter, rows)?;
         alone.state(EmitTo::All)
     }

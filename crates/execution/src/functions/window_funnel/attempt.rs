@@ -8,9 +8,7 @@
 pub const STEPS_MAX: usize = 32;
 
 /// The events that may occur between two steps.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, Hash, Default, serde::Serialize, serde::Deserialize,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Mode {
     /// Any other events.
     #[default]
@@ -22,9 +20,7 @@ pub enum Mode {
 }
 
 /// Where the time that a funnel may take begins.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, Hash, Default, serde::Serialize, serde::Deserialize,
-)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Window {
     /// At the first step.
     #[default]
@@ -34,7 +30,7 @@ pub enum Window {
 }
 
 /// A funnel without its conditions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rules {
     /// At most [`STEPS_MAX`].
     pub steps: usize,
@@ -46,10 +42,10 @@ pub struct Rules {
 
 /// An event of one actor.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Moment {
-    pub(crate) at_us: i64,
+pub struct Moment {
+    pub at_us: i64,
     /// Steps that it satisfies, a bit each.
-    pub(crate) steps: u32,
+    pub steps: u32,
 }
 
 /// An attempt that got to some step.
@@ -67,7 +63,7 @@ const NONE: Attempt = Attempt {
 
 /// Scratch space, reused from actor to actor.
 #[derive(Debug)]
-pub(crate) struct Search {
+pub struct Search {
     rules: Rules,
     /// The attempt that is kept for each step it has reached.
     kept: [Attempt; STEPS_MAX],
@@ -75,10 +71,11 @@ pub(crate) struct Search {
     /// The time at which any attempt first reached each step.
     arrivals: [i64; STEPS_MAX],
     reached: usize,
+    moments: Vec<Moment>,
 }
 
 impl Search {
-    pub(crate) fn new(rules: Rules) -> Self {
+    pub fn new(rules: Rules) -> Self {
         assert!(rules.steps <= STEPS_MAX, "steps are bits of a mask");
         Self {
             rules,
@@ -86,11 +83,20 @@ impl Search {
             best: NONE,
             arrivals: [0; STEPS_MAX],
             reached: 0,
+            moments: Vec::new(),
         }
     }
 
     /// Finds the best attempt among `moments`, which are in order.
-    pub(crate) fn run(&mut self, moments: &[Moment]) {
+    pub fn run(&mut self, moments: impl Iterator<Item = Moment>) {
+        let mut all = std::mem::take(&mut self.moments);
+        all.clear();
+        all.extend(moments);
+        self.search(&all);
+        self.moments = all;
+    }
+
+    fn search(&mut self, moments: &[Moment]) {
         self.kept[..self.rules.steps]
             .iter_mut()
             .for_each(|kept| kept.start = NONE.start);
@@ -102,16 +108,16 @@ impl Search {
     }
 
     /// Times of the steps that the best attempt took, and the index of its first event.
-    pub(crate) fn best(&self) -> (&[i64], usize) {
+    pub fn best(&self) -> (&[i64], usize) {
         (&self.best.times[..self.reached], self.best.start)
     }
 
-    pub(crate) fn arrivals(&self) -> &[i64] {
+    pub fn arrivals(&self) -> &[i64] {
         &self.arrivals[..self.reached]
     }
 
     /// The last time at which an unfinished attempt can take its next step.
-    pub(crate) fn open_until_us(&self) -> i64 {
+    pub fn open_until_us(&self) -> i64 {
         let open = (1..self.rules.steps).filter(|step| self.kept[step - 1].start != NONE.start);
         let ends = open.map(|step| self.window_start(step).saturating_add(self.rules.within_us));
         ends.max().unwrap_or(i64::MIN)

@@ -3,35 +3,16 @@
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, AsArray, BooleanArray, Int32Array, Int64Array, ListArray, StringArray,
-    StringBuilder, StructArray, UInt32Array,
+    Array, ArrayRef, AsArray, BooleanArray, Int32Array, Int64Array, ListArray, UInt32Array,
 };
 use arrow::buffer::OffsetBuffer;
 use arrow::datatypes::{Field, Int32Type, Int64Type, TimestampMicrosecondType, UInt32Type};
 use datafusion::common::Result;
 use datafusion::logical_expr::{EmitTo, GroupsAccumulator};
 
+use super::FIRST_STEP;
 use super::attempt::{Mode, Moment, Rules, Search};
-use super::attempt_fields;
-use crate::functions::arena::{Arena, Grouped, Texts};
-
-/// Which arguments there are.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Layout {
-    /// Arguments before the time.
-    pub(super) first: usize,
-    /// Whether there is a text to split by.
-    pub(super) is_split: bool,
-    /// Whether the answer is the attempt, not its length.
-    pub(super) is_attempt: bool,
-}
-
-impl Layout {
-    /// Where the steps begin.
-    pub(super) fn steps(self) -> usize {
-        self.first + 3 + usize::from(self.is_split)
-    }
-}
+use crate::functions::arena::{Arena, Grouped};
 
 #[derive(Clone, Copy, Debug)]
 struct Entry {
@@ -39,30 +20,25 @@ struct Entry {
     seq: i64,
     shard: i32,
     steps: u32,
-    split: u32,
 }
 
 pub(super) struct FunnelGroups {
     rules: Rules,
-    layout: Layout,
     arena: Arena<Entry>,
-    texts: Texts,
 }
 
 impl FunnelGroups {
-    pub(super) fn new(rules: Rules, layout: Layout) -> Self {
+    pub(super) fn new(rules: Rules) -> Self {
         Self {
             rules,
-            layout,
             arena: Arena::new(),
-            texts: Texts::default(),
         }
     }
 
     /// A bit for each step that a row satisfies.
     fn masks(&self, values: &[ArrayRef], filter: Option<&BooleanArray>, rows: usize) -> Vec<u32> {
         let mut masks = vec![0_u32; rows];
-        for (step, holds) in values[self.layout.steps()..].iter().enumerate() {
+        for (step, holds) in values[FIRST_STEP..].iter().enumerate() {
             let holds = true_rows(holds.as_boolean());
             holds.set_indices().for_each(|row| masks[row] |= 1 << step);
         }
@@ -75,25 +51,16 @@ impl FunnelGroups {
         masks
     }
 
-    fn entries(
-        &mut self,
-        values: &[ArrayRef],
-        filter: Option<&BooleanArray>,
-    ) -> Vec<Option<Entry>> {
-        let first = self.layout.first;
-        let times = values[first].as_primitive::<TimestampMicrosecondType>();
+    fn entries(&self, values: &[ArrayRef], filter: Option<&BooleanArray>) -> Vec<Option<Entry>> {
+        let times = values[1].as_primitive::<TimestampMicrosecondType>();
         let (shards, seqs) = (
-            values[first + 1].as_primitive::<Int32Type>(),
-            values[first + 2].as_primitive::<Int64Type>(),
+            values[2].as_primitive::<Int32Type>(),
+            values[3].as_primitive::<Int64Type>(),
         );
         let masks = self.masks(values, filter, times.len());
         let all_count = self.rules.mode == Mode::StrictOrder;
         let passes =
             |row: usize| filter.is_none_or(|filter| filter.is_valid(row) && filter.value(row));
-        let splits = self
-            .layout
-            .is_split
-            .then(|| values[first + 3].as_string::<i32>());
         let mut entries = Vec::with_capacity(masks.len());
         for (row, steps) in masks.into_iter().enumerate() {
             let counts = (steps != 0 || (all_count && passes(row))) && times.is_valid(row);
@@ -110,37 +77,14 @@ impl FunnelGroups {
                     0
                 },
                 steps,
-                // The event of the first step decides the group of its attempt.
-                split: splits.map_or(0, |splits| {
-                    if steps & 1 == 0 {
-                        0
-                    } else {
-                        self.texts.code(splits, row)
-                    }
-                }),
             }));
         }
         entries
     }
 
-    /// Searches each group's events, and shows the result with these events in order.
-    fn attempts(&self, grouped: &Grouped<Entry>, mut each: impl FnMut(&Search, &[Entry])) {
-        let (mut search, mut moments) = (Search::new(self.rules), Vec::new());
-        grouped.for_each_group(|order| {
-            order.sort_unstable_by_key(|entry| (entry.at_us, entry.shard, entry.seq));
-            moments.clear();
-            moments.extend(order.iter().map(|entry| Moment {
-                at_us: entry.at_us,
-                steps: entry.steps,
-            }));
-            search.run(&moments);
-            each(&search, order);
-        });
-    }
-
     fn state_of(&self, grouped: &Grouped<Entry>) -> Vec<ArrayRef> {
         let offsets = OffsetBuffer::from_lengths(grouped.lengths());
-        let mut state = vec![
+        vec![
             list(
                 &offsets,
                 Arc::new(Int64Array::from_iter_values(
@@ -165,14 +109,7 @@ impl FunnelGroups {
                     grouped.column(|entry| entry.steps),
                 )),
             ),
-        ];
-        if self.layout.is_split {
-            let texts: StringArray = grouped
-                .column(|entry| self.texts.text(entry.split))
-                .collect();
-            state.push(list(&offsets, Arc::new(texts)));
-        }
-        state
+        ]
     }
 }
 
@@ -225,18 +162,15 @@ impl GroupsAccumulator for FunnelGroups {
             inside(2).as_primitive::<Int64Type>(),
             inside(3).as_primitive::<UInt32Type>(),
         );
-        let splits = self.layout.is_split.then(|| inside(4).as_string::<i32>());
         for (row, group) in groups.iter().enumerate() {
             let ends = &times.value_offsets()[row..=row + 1];
             for place in ends[0]..ends[1] {
                 let place = usize::try_from(place).expect("invariant: offsets are not negative");
-                let split = splits.map_or(0, |splits| self.texts.code(splits, place));
                 let entry = Entry {
                     at_us: at.value(place),
                     seq: seq.value(place),
                     shard: shard.value(place),
                     steps: steps.value(place),
-                    split,
                 };
                 self.arena.push(*group, entry)?;
             }
@@ -245,37 +179,16 @@ impl GroupsAccumulator for FunnelGroups {
     }
 
     fn evaluate(&mut self, emit: EmitTo) -> Result<ArrayRef> {
-        let grouped = self.arena.take(emit);
-        if !self.layout.is_attempt {
-            let mut reached = Vec::with_capacity(grouped.bounds.len());
-            self.attempts(&grouped, |search, _| {
-                reached.push(search.arrivals().len() as i64);
-            });
-            return Ok(Arc::new(Int64Array::from(reached)));
-        }
-        let (mut lengths, mut open_until) = (Vec::new(), Vec::new());
-        let (mut all, mut arrivals) = (Vec::new(), Vec::new());
-        let (mut splits, mut arrival_splits) = (StringBuilder::new(), StringBuilder::new());
-        self.attempts(&grouped, |search, order| {
-            let (times, start) = search.best();
-            let text = |entry: &Entry| self.texts.text(entry.split);
-            let first = order.iter().find(|entry| entry.steps & 1 != 0);
-            lengths.push(times.len());
-            all.extend_from_slice(times);
-            splits.append_option(first.and(order.get(start)).and_then(text));
-            arrivals.extend_from_slice(search.arrivals());
-            arrival_splits.append_option(first.and_then(text));
-            open_until.push(search.open_until_us());
+        let (mut search, mut reached) = (Search::new(self.rules), Vec::new());
+        self.arena.take(emit).for_each_group(|order| {
+            order.sort_unstable_by_key(|entry| (entry.at_us, entry.shard, entry.seq));
+            search.run(order.iter().map(|entry| Moment {
+                at_us: entry.at_us,
+                steps: entry.steps,
+            }));
+            reached.push(search.arrivals().len() as i64);
         });
-        let offsets = OffsetBuffer::from_lengths(lengths);
-        let fields: Vec<ArrayRef> = vec![
-            list(&offsets, Arc::new(Int64Array::from(all))),
-            Arc::new(splits.finish()),
-            list(&offsets, Arc::new(Int64Array::from(arrivals))),
-            Arc::new(arrival_splits.finish()),
-            Arc::new(Int64Array::from(open_until)),
-        ];
-        Ok(Arc::new(StructArray::new(attempt_fields(), fields, None)))
+        Ok(Arc::new(Int64Array::from(reached)))
     }
 
     fn state(&mut self, emit: EmitTo) -> Result<Vec<ArrayRef>> {
@@ -288,8 +201,8 @@ impl GroupsAccumulator for FunnelGroups {
         values: &[ArrayRef],
         filter: Option<&BooleanArray>,
     ) -> Result<Vec<ArrayRef>> {
-        let mut alone = Self::new(self.rules, self.layout);
-        let rows = values[self.layout.first].len();
+        let mut alone = Self::new(self.rules);
+        let rows = values[1].len();
         alone.arena.grow(rows);
         for (row, entry) in alone.entries(values, filter).into_iter().enumerate() {
             if let Some(entry) = entry {
@@ -301,6 +214,6 @@ impl GroupsAccumulator for FunnelGroups {
     }
 
     fn size(&self) -> usize {
-        size_of::<Self>() + self.arena.size() + self.texts.size()
+        size_of::<Self>() + self.arena.size()
     }
 }

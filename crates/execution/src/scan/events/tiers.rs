@@ -168,7 +168,9 @@ impl Events {
             let any = &predicates.any_not_null;
             of_table.retain(|file| {
                 let has = |column: &Column| !file.statistics.is_all_null(*column);
-                any.is_empty() || any.iter().any(|all| all.iter().all(has))
+                let kind = file.statistics.only_value(Column::EventType);
+                (any.is_empty() || any.iter().any(|all| all.iter().all(has)))
+                    && !(predicates.other_types.iter()).any(|other| Some(other.as_str()) == kind)
             });
             if !predicates.persons.is_empty() && runtime::applies(Optimization::KeysFirst) {
                 // In a file without anonymous ids, the person is the actor.

@@ -16,7 +16,7 @@ use crate::states::ahead::{Ahead, Preparation, RECENT_US};
 use crate::states::recipe::Recipe;
 use crate::states::stored;
 use crate::states::times::Times;
-use crate::states::units::{Rows, Unit};
+use crate::states::units::Unit;
 
 /// With more partitions or larger states in a file, each visit computes those of its own.
 const PARTITIONS_MAX: usize = 512;
@@ -24,10 +24,6 @@ const PARTITIONS_BYTES_MAX: usize = 32 << 20;
 
 fn last_us(part: &FilePart) -> i64 {
     part.file.statistics.times_us().map_or(0, |(_, last)| last)
-}
-
-fn whole(part: &FilePart) -> Unit {
-    Unit::of_part(part.clone(), Times::default(), Rows::Slices)
 }
 
 impl Gather {
@@ -70,7 +66,8 @@ impl Run {
             .insert(&recipe.tenant, recipe.shared_key, Bytes::new(), &[], false)
             .await;
         // A file is met once more when it is no longer recent.
-        let name = |part: &FilePart| whole(part).hash ^ u128::from(last_us(part) >= recent_us);
+        let name =
+            |part: &FilePart| Unit::uncut(part).hash ^ u128::from(last_us(part) >= recent_us);
         let (mut open, mut result) = (Vec::from_iter(parts), Ok(()));
         open.retain(|part| ahead.lock().needs(name(part)));
         for part in open {
@@ -91,7 +88,7 @@ impl Run {
         }
         let (states, tenant) = (self.gather.pinned.states(), &self.gather.recipe.tenant);
         let has = |unit: &Unit| states.has(tenant, self.key(unit));
-        let file = Arc::new(whole(part));
+        let file = Arc::new(Unit::uncut(part));
         if has(&file) && last_us(part) < recent_us - RECENT_US {
             return Ok(());
         }
@@ -121,18 +118,18 @@ impl Run {
     /// Keeps a state for each value of the first group in a file. Those of slices would be nearly as large as their rows.
     async fn prepare_partitions(&self, part: &FilePart) -> Result<()> {
         let Gather { recipe, pinned, .. } = &*self.gather;
-        let (states, file) = (pinned.states(), whole(part));
+        let (states, file) = (pinned.states(), Unit::uncut(part));
         if states.has(&recipe.tenant, self.key_in(recipe.shared_key, &file)) {
             return Ok(());
         }
         let all = match self.of_all_partitions(part).await {
             Err(error) if matches!(error.find_root(), DataFusionError::ResourcesExhausted(_)) => {
-                State::empty()
+                None
             }
             all => all?,
         };
         let mut partitions = BTreeMap::<_, Vec<_>>::new();
-        for batch in &all.batches {
+        for batch in all.iter().flat_map(|all| &all.batches) {
             let names = batch.column(0).as_string::<i32>().iter().enumerate();
             for (row, name) in names.filter_map(|(row, name)| Some((row, name?))) {
                 partitions
@@ -141,32 +138,51 @@ impl Run {
                     .push(batch.slice(row, 1));
             }
         }
-        // An empty state records that the file is done.
-        let mut kept = Vec::from_iter(partitions.into_iter().take(PARTITIONS_MAX));
-        kept.push((recipe.shared_key, Vec::new()));
-        for (key, rows) in kept {
-            let (key, bytes) = (
-                self.key_in(key, &file),
-                stored::encode(&rows, &recipe.schema)?,
-            );
-            let paths = std::slice::from_ref(&part.file.path);
+        let paths = std::slice::from_ref(&part.file.path);
+        let keep = async |recipe_key, bytes| {
+            let key = self.key_in(recipe_key, &file);
             states
                 .insert(&recipe.tenant, key, bytes, paths, false)
                 .await;
             states.release(&recipe.tenant, key, true).await;
+        };
+        for (key, rows) in partitions.iter().take(PARTITIONS_MAX) {
+            keep(*key, stored::encode(rows, recipe)?).await;
         }
+        // The last state records that the file is done. It lists the keys, after the shared one, if all are known.
+        let is_listed = all.is_some() && partitions.len() <= PARTITIONS_MAX;
+        let keys = [recipe.shared_key]
+            .into_iter()
+            .chain(partitions.into_keys());
+        let listed = keys.filter(|_| is_listed).flat_map(u128::to_le_bytes);
+        keep(recipe.shared_key, listed.collect()).await;
         Ok(())
     }
 
-    /// It is empty if it is too large.
-    async fn of_all_partitions(&self, part: &FilePart) -> Result<State> {
+    /// Whether a prepared file is known to have no row with the recipe's value.
+    pub(super) async fn lacks_partition(&self, file: &Unit) -> bool {
+        let Gather { recipe, pinned, .. } = &*self.gather;
+        if recipe.partition.is_none() {
+            return false;
+        }
+        let key = self.key_in(recipe.shared_key, file);
+        let listed = pinned
+            .states()
+            .get(&recipe.tenant, key)
+            .await
+            .unwrap_or_default();
+        !listed.is_empty() && !listed.as_chunks().0.contains(&recipe.key.0.to_le_bytes())
+    }
+
+    /// `None` if it is too large.
+    async fn of_all_partitions(&self, part: &FilePart) -> Result<Option<State>> {
         let mut recipe = Recipe::clone(&self.gather.recipe);
         recipe.partition = None;
         let parts = std::slice::from_ref(part);
         let plan = recipe.over_rows(&self.gather.pinned, parts, Times::default(), &self.context)?;
         Ok(match self.compute(plan, PARTITIONS_BYTES_MAX).await? {
-            Computed::Whole(all) => all,
-            Computed::TooLarge(..) => State::empty(),
+            Computed::Whole(all) => Some(all),
+            Computed::TooLarge(..) => None,
         })
     }
 }

@@ -344,7 +344,7 @@ async fn more_memory_than_there_is_is_refused() {
     })
     .await;
     world.push("few", &many(100));
-    world.push("shop", &many(40_000));
+    world.push("shop", &many(60_000));
     let few = world
         .engine
         .funnel(&tenant("few"), &funnel(), DAY0_US)

@@ -109,7 +109,11 @@ async fn sorts_and_windows() {
 #[tokio::test(flavor = "multi_thread")]
 async fn analytics() {
     let world = shop().await;
-    let spilling = world.engine_with(TIGHT).with_spilling(spill_settings());
+    let limits = Limits {
+        memory_bytes: 200_000,
+        ..TIGHT
+    };
+    let spilling = world.engine_with(limits).with_spilling(spill_settings());
     let (shop, now_us) = (tenant("shop"), DAY0_US + 3 * DAY_US);
     macro_rules! compare {
         ($question:ident, $json:tt) => {

@@ -1,6 +1,7 @@
 //! The states of the built-in views, and the report of errors over them.
 
 mod details;
+mod packs;
 mod summaries;
 
 use std::sync::Arc;
@@ -326,6 +327,18 @@ async fn persons_of_errors_are_read_only_for_exceptions_without_a_user() {
         ],
         [12, 12, 1]
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn work_ahead_pauses_only_while_a_client_has_a_query() {
+    let engine = Shop::new().await.restart().await;
+    let work = WorkAhead::new(&engine, Duration::from_secs(3_600));
+    assert!(work.is_idle());
+    let (end, ended) = tokio::sync::oneshot::channel::<()>();
+    let query = engine.run_query(|_| async move { Ok(ended.await.is_ok()) });
+    watershed_test_support::until("the query runs", async || !work.is_idle()).await;
+    end.send(()).unwrap();
+    assert!(query.await.unwrap() && work.is_idle());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -40,7 +40,7 @@ pub(super) async fn count(
 ) -> Result<Vec<Counted>, QueryError> {
     let mut features = Features::new(subjects.count());
     scans.hold(subjects.bytes() + features.bytes())?;
-    let mut texts = vec![funnel.actor.clone(), col(Column::Properties.name())];
+    let mut texts = vec![funnel.actor.id.clone(), col(Column::Properties.name())];
     for name in CONTEXT {
         let mut text = Field::of("context", name)?.text();
         if name == REFERRER {
@@ -117,7 +117,7 @@ async fn add_traits(
         bytes
     };
     let is_identify = is_identity_call().and(col(Column::EventName.name()).eq(lit("identify")));
-    let texts = vec![funnel.actor.clone(), col(Column::Traits.name())];
+    let texts = vec![funnel.actor.id.clone(), col(Column::Traits.name())];
     scans
         .events(is_identify.and(subjects.until(0)), texts, take)
         .await?;

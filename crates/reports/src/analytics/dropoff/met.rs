@@ -163,7 +163,7 @@ fn column(column: Column) -> Expr {
 /// The actor, the session and the trace of an event.
 fn ids(funnel: &Funnel) -> Vec<Expr> {
     vec![
-        funnel.actor.clone(),
+        funnel.actor.id.clone(),
         column(Column::SessionId),
         column(Column::TraceId),
     ]

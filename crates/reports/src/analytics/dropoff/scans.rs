@@ -53,7 +53,7 @@ impl<'a> Scans<'a> {
     }
 
     /// `take` returns the bytes that it has kept since the scan began.
-    pub(super) async fn run(
+    async fn run(
         &mut self,
         plan: DataFrame,
         mut take: impl FnMut(&RecordBatch) -> Result<usize, QueryError> + Send,

@@ -2,18 +2,17 @@
 
 use std::cmp::Reverse;
 
-use arrow::array::{AsArray as _, RecordBatch};
 use datafusion::common::HashMap;
 use datafusion::logical_expr::Expr;
 use datafusion::prelude::{col, lit};
 use watershed_query::QueryError;
 use watershed_query::analysis::range::literal;
-use watershed_query::analysis::run::{Analysis as _, total};
-use watershed_query::analysis::source::{EVENTS, HOT};
-use watershed_schema::{Column, key_hash};
+use watershed_query::analysis::source::Source;
+use watershed_query::analysis::timelines::Report as _;
+use watershed_query::analysis::{Key, Search, Timeline};
+use watershed_schema::Column;
 
-use super::scans::Scans;
-use crate::analytics::funnel::{ACTOR, Funnel, attempts};
+use crate::analytics::funnel::Funnel;
 use crate::analytics::watch::{Curve, Watch, median};
 use crate::draw::rounded;
 
@@ -81,28 +80,23 @@ impl Subjects {
     /// Also returns the funnel's count of all events and of hot ones.
     pub(super) async fn of(
         funnel: &Funnel,
-        scans: &mut Scans<'_>,
+        source: &Source,
     ) -> Result<(Self, [u64; 2]), QueryError> {
-        let (mut all, mut events, mut hot) = (Vec::new(), 0, 0);
+        let (mut all, mut search) = (Vec::new(), Box::new(Search::new(funnel.rules)));
         let step = funnel.rules.steps - 1;
         let mut subjects = Self {
             followed_us: funnel.rules.within_us.min(FOLLOWED_US_MAX),
             ..Self::default()
         };
-        let take = |rows: &RecordBatch| {
-            events += total(rows, EVENTS);
-            hot += total(rows, HOT);
-            let ids = rows.column_by_name(ACTOR);
-            let ids = ids.ok_or_else(|| QueryError::internal("the actors are missing"))?;
-            for (row, attempt) in attempts(rows)?.enumerate() {
-                let Some(reached_us) = attempt.arrivals.get(step - 1).copied() else {
-                    continue;
-                };
+        let mut take = |actor: &Timeline| {
+            if let Some(attempt) = funnel.attempt(&mut search, &actor.events)
+                && let Some(reached_us) = attempt.arrivals.get(step - 1).copied()
+            {
                 let has_left = attempt.arrivals.len() == step;
                 subjects.left += u64::from(has_left);
                 subjects.undecided += u64::from(funnel.is_undecided(&attempt));
                 all.push(Arrival {
-                    hash: key_hash(ids.as_string::<i32>().value(row)),
+                    hash: actor.key.short(),
                     reached_us,
                     has_left,
                     watch: funnel.watch(attempt.arrivals, step - 1, step),
@@ -111,9 +105,9 @@ impl Subjects {
             // The curve and the subjects are made beside them.
             Ok(all.capacity() * size_of::<Arrival>() + all.len() * 48)
         };
-        scans.run(funnel.plan(scans.source)?, take).await?;
+        let (_, counts) = source.follow(funnel.selection(source)?, &mut take).await?;
         watershed_memory::request::compute(|| subjects.weigh(all));
-        Ok((subjects, [events, hot]))
+        Ok((subjects, counts))
     }
 
     /// Weighs the actors so that the odds of going on are the same for each time of watching. Both
@@ -164,7 +158,7 @@ impl Subjects {
 
     pub(super) fn find(&self, id: Option<&str>) -> Option<Subject> {
         self.numbers
-            .get(&key_hash(id?))
+            .get(&Key::of(id?).short())
             .map(|number| self.get(*number))
     }
 

@@ -1,0 +1,199 @@
+//! Packs: events reduced to their actor, their place in time and a few texts, in about ten bytes each.
+//! `docs/internals/decisions/timelines.md` gives the reasons.
+//!
+//! A pack is the state of an [`aggregate`], so it is cached like any other. Only the build that wrote one
+//! reads it. It has the distinct rows of its texts, called kinds, and a run of events for each actor.
+
+pub mod aggregate;
+mod writer;
+
+use std::hash::{Hash, Hasher};
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, StringArray};
+use arrow::buffer::{Buffer, NullBuffer, OffsetBuffer};
+use datafusion::common::{Result, internal_datafusion_err};
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_128;
+
+const KEY_BYTES: usize = 12;
+/// A run begins with its key, and two bytes for its length and its [`Who`].
+pub(crate) const HEAD_BYTES: usize = KEY_BYTES + 2;
+/// An actor with more events has several runs.
+const RUN_EVENTS_MAX: usize = 1_024;
+/// Each field is read as eight bytes, so this many follow the last.
+pub(crate) const PADDING: [u8; 8] = [0; 8];
+/// The length of a text that is null.
+const NULL: u32 = u32::MAX;
+
+/// An id as 96 bits of its hash. Among a billion ids, the chance that any two are equal is below 10⁻¹¹.
+///
+/// The hash is not secret. To collide with an id, a sender must know it, and could as well send it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Key(pub [u8; KEY_BYTES]);
+
+impl Key {
+    #[must_use]
+    pub fn of(id: &str) -> Self {
+        Self::of_bytes(id.as_bytes())
+    }
+
+    pub(crate) fn of_bytes(bytes: &[u8]) -> Self {
+        let hash = xxh3_128(bytes).to_le_bytes();
+        Self(std::array::from_fn(|at| hash[at]))
+    }
+
+    /// 64 of its bits.
+    #[must_use]
+    pub fn short(self) -> u64 {
+        u64::from_le_bytes(std::array::from_fn(|at| self.0[at]))
+    }
+
+    /// One of 256 equal parts of all keys.
+    #[must_use]
+    pub fn part(self) -> usize {
+        usize::from(self.0[KEY_BYTES - 1])
+    }
+}
+
+impl Hash for Key {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        state.write_u64(self.short());
+        state.write_u32(u32::from_le_bytes(std::array::from_fn(|at| self.0[8 + at])));
+    }
+}
+
+/// The id that a key was made of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum Who {
+    User,
+    /// An anonymous id, which may have an owner.
+    Device,
+    /// The events have no id.
+    Nobody,
+}
+
+/// The start of a run.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Head {
+    pub(crate) key: Key,
+    pub(crate) who: Who,
+    pub(crate) events: usize,
+}
+
+impl Head {
+    #[inline]
+    pub(crate) fn read(bytes: &[u8]) -> Self {
+        let bytes = &bytes[..HEAD_BYTES];
+        let rest = u16::from_le_bytes([bytes[KEY_BYTES], bytes[KEY_BYTES + 1]]);
+        Self {
+            key: Key(std::array::from_fn(|at| bytes[at])),
+            who: [Who::User, Who::Device, Who::Nobody, Who::Nobody][usize::from(rest & 3)],
+            events: usize::from(rest >> 2),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn write(self, out: &mut Vec<u8>) {
+        let rest = (self.events << 2 | self.who as usize).to_le_bytes();
+        out.extend_from_slice(&self.key.0);
+        out.extend_from_slice(&rest[..2]);
+    }
+}
+
+/// An event of a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Event {
+    pub(crate) at_us: i64,
+    pub(crate) seq: i64,
+    pub(crate) shard: i32,
+    pub(crate) kind: u32,
+}
+
+/// A number as its distance from the least, in as few bytes as the greatest needs.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+struct Field {
+    least: i64,
+    mask: u64,
+    bytes: usize,
+}
+
+/// The layout of the events of one pack.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Format {
+    /// The time, the position, the shard and the kind.
+    fields: [Field; 4],
+    /// Most senders give whole milliseconds.
+    unit_us: i64,
+    pub(crate) event_bytes: usize,
+}
+
+impl Format {
+    /// The first event of these bytes, which have [`PADDING`].
+    #[inline]
+    #[expect(
+        clippy::cast_possible_truncation,
+        clippy::cast_sign_loss,
+        reason = "the numbers were written from these types"
+    )]
+    pub(crate) fn read(&self, bytes: &[u8]) -> Event {
+        let mut start = 0;
+        let mut next = |field: &Field| {
+            let word = bytes[start..].first_chunk().unwrap_or(&PADDING);
+            start += field.bytes;
+            (field.least).wrapping_add_unsigned(u64::from_le_bytes(*word) & field.mask)
+        };
+        let [time, seq, shard, kind] = &self.fields;
+        Event {
+            at_us: next(time) * self.unit_us,
+            seq: next(seq),
+            shard: next(shard) as i32,
+            kind: next(kind) as u32,
+        }
+    }
+}
+
+/// The events of some rows.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Pack<'a> {
+    pub(crate) format: Format,
+    /// For each column of the kinds, the lengths of its texts and their bytes.
+    #[serde(borrow)]
+    texts: Vec<(&'a [u8], &'a [u8])>,
+    runs: &'a [u8],
+}
+
+impl<'a> Pack<'a> {
+    /// The packs of a state, each of which follows its length.
+    pub fn all(mut state: &'a [u8]) -> impl Iterator<Item = Result<Self>> {
+        std::iter::from_fn(move || {
+            let (length, rest) = state.split_first_chunk()?;
+            let (own, rest) = rest.split_at(usize::from_le_bytes(*length));
+            state = rest;
+            Some(bincode::deserialize(own).map_err(|error| internal_datafusion_err!("{error}")))
+        })
+    }
+
+    /// The texts of its kinds, as columns.
+    pub fn kinds(&self) -> Result<Vec<ArrayRef>> {
+        let column = |(lengths, bytes): &(&[u8], &[u8])| {
+            let lengths = (lengths.as_chunks().0.iter()).map(|one| u32::from_le_bytes(*one));
+            let nulls = NullBuffer::from_iter(lengths.clone().map(|length| length != NULL));
+            let lengths = lengths.map(|length| if length == NULL { 0 } else { length as usize });
+            let (offsets, bytes) = (OffsetBuffer::from_lengths(lengths), Buffer::from(*bytes));
+            Ok(Arc::new(StringArray::try_new(offsets, bytes, Some(nulls))?) as ArrayRef)
+        };
+        self.texts.iter().map(column).collect()
+    }
+
+    /// The head of each run, and the bytes from its first event on.
+    pub(crate) fn runs(&self) -> impl Iterator<Item = (Head, &'a [u8])> {
+        let (mut rest, event_bytes) = (self.runs, self.format.event_bytes);
+        std::iter::from_fn(move || {
+            let head = (rest.len() > PADDING.len()).then(|| Head::read(rest))?;
+            let events = &rest[HEAD_BYTES..];
+            rest = &events[head.events * event_bytes..];
+            Some((head, events))
+        })
+    }
+}

@@ -1,0 +1,244 @@
+//! A row for each person, made of timelines: the table `persons`, and the traits that are joined to events.
+
+use std::sync::Arc;
+
+use arrow::array::{
+    ArrayRef, BinaryBuilder, BooleanBuilder, Int64Builder, ListBuilder, RecordBatch,
+    RecordBatchOptions, StringBuilder, TimestampMicrosecondBuilder,
+};
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use async_trait::async_trait;
+use datafusion::catalog::streaming::StreamingTable;
+use datafusion::catalog::{Session, TableProvider};
+use datafusion::common::{DataFusionError, Result};
+use datafusion::execution::{SendableRecordBatchStream, TaskContext};
+use datafusion::logical_expr::{Expr, TableType};
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use datafusion::physical_plan::streaming::PartitionStream;
+use futures::{TryStreamExt as _, stream};
+use watershed_schema::Kind;
+use watershed_schema::arrow::data_type;
+
+use super::packings::{Packings, has_id};
+use super::reading::{ALL_TIME, Actors, IDS, Input, Meaning, Numbered, Reading};
+use super::row::has_product_type;
+use super::{KEY, PERSON_ID, VALUE};
+use crate::hot::TIER;
+use crate::packs::Who;
+use crate::persons::Keys;
+use crate::plans::Plan;
+use crate::runtime::Scope;
+use crate::scan::events::Events;
+use crate::timelines::Timeline;
+use crate::{Engine, Progress, QueryError};
+
+const TRAITS: &str = "traits";
+const DEVICES: &str = "anonymous_ids";
+
+#[derive(Clone, Debug)]
+pub(super) struct PersonTable {
+    engine: Engine,
+    events: Events,
+    schema: SchemaRef,
+    /// If it is set, the table has only the persons with such traits.
+    keys: Option<Keys>,
+}
+
+impl PersonTable {
+    /// The table `persons`.
+    pub(super) fn of_all(engine: &Engine, events: Events) -> Self {
+        let fields = [
+            Field::new(PERSON_ID, DataType::Utf8, true),
+            Field::new("is_identified", DataType::Boolean, true),
+            Field::new(TRAITS, DataType::Utf8, true),
+            Field::new(DEVICES, DataType::new_list(DataType::Utf8, true), true),
+            Field::new("first_seen", data_type(Kind::Time), true),
+            Field::new("last_seen", data_type(Kind::Time), true),
+            Field::new("events", DataType::Int64, false),
+        ];
+        Self::of(engine, events, fields.into(), None)
+    }
+
+    /// The key of each person, and these traits.
+    pub(super) fn of_traits(engine: &Engine, events: Events, keys: Keys) -> Self {
+        let fields = [(KEY, DataType::Binary), (VALUE, DataType::Utf8)];
+        let fields = fields.map(|(name, kind)| Field::new(name, kind, true));
+        Self::of(engine, events, fields.into(), Some(keys))
+    }
+
+    fn of(engine: &Engine, mut events: Events, fields: Vec<Field>, keys: Option<Keys>) -> Self {
+        (events.is_of_all_time, events.progress) = (true, Progress::default());
+        Self {
+            engine: engine.watched(Progress::default()),
+            events,
+            schema: Arc::new(Schema::new(fields)),
+            keys,
+        }
+    }
+
+    fn has(&self, column: &str) -> bool {
+        self.schema.fields().find(column).is_some()
+    }
+
+    fn inputs(&self, all: &Packings) -> Result<Vec<Input>> {
+        let mut inputs = Vec::new();
+        if self.keys.is_none() {
+            let others = (!has_product_type()).and(has_id());
+            let others = all.rows(
+                &all.scan,
+                others,
+                None,
+                vec![datafusion::prelude::col(TIER)],
+            )?;
+            inputs.extend([all.product(None, None)?, others].map(|one| (one, Meaning::Counted)));
+        }
+        if self.keys.is_some() || self.has(TRAITS) {
+            inputs.push((all.traits()?, Meaning::Traits));
+        }
+        if self.has(PERSON_ID) || self.has(DEVICES) {
+            inputs.push((all.ids()?, Meaning::Ids));
+        }
+        let input = |(packing, meaning)| Input {
+            packing,
+            meaning,
+            times_us: ALL_TIME,
+        };
+        Ok(inputs.into_iter().map(input).collect())
+    }
+
+    async fn read(&self, context: &TaskContext) -> Result<Reading> {
+        let all = Packings::of(&self.engine, self.events.clone())?;
+        let actors = Actors {
+            are_persons: true,
+            has_nobody: false,
+            traits: self.keys.clone().unwrap_or(Keys::All),
+        };
+        let reading = Reading::of(&all, self.inputs(&all)?, actors, context.memory_pool());
+        Box::pin(reading).await.map_err(passed_on)
+    }
+
+    fn next(&self, reading: &mut Reading) -> Result<Option<RecordBatch>> {
+        let mut rows = Rows::default();
+        let has_more = reading.next(&mut |person, texts| rows.add(person, texts).map(|()| 0));
+        let options = RecordBatchOptions::new().with_row_count(Some(rows.count));
+        let columns = self.schema.fields().iter().map(|field| rows.finish(field));
+        let batch = RecordBatch::try_new_with_options(
+            Arc::clone(&self.schema),
+            columns.collect(),
+            &options,
+        );
+        Ok(has_more.map_err(passed_on)?.then_some(batch?))
+    }
+}
+
+/// The errors after which a query starts again keep their kind.
+fn passed_on(error: QueryError) -> DataFusionError {
+    match error {
+        QueryError::Memory { message, .. } => DataFusionError::ResourcesExhausted(message),
+        QueryError::Hot(cause) => DataFusionError::External(Box::new(cause)),
+        QueryError::Lake(cause) if cause.is_retryable() => {
+            DataFusionError::External(Box::new(cause))
+        }
+        other => Scope::current().fail(other),
+    }
+}
+
+#[derive(Default)]
+struct Rows {
+    count: usize,
+    keys: BinaryBuilder,
+    ids: StringBuilder,
+    are_users: BooleanBuilder,
+    traits: StringBuilder,
+    devices: ListBuilder<StringBuilder>,
+    first: TimestampMicrosecondBuilder,
+    last: TimestampMicrosecondBuilder,
+    events: Int64Builder,
+}
+
+impl Rows {
+    fn add(&mut self, person: &Timeline, texts: &mut Numbered) -> Result<(), QueryError> {
+        let (traits, times) = (
+            texts.traits_of(person)?,
+            person.events.iter().map(|one| one.at_us),
+        );
+        let ids = person.notes.iter().filter(|note| note.steps == IDS);
+        let mut devices = Vec::from_iter(ids.clone().map(|note| note.mark).filter(|id| *id != 0));
+        devices.sort_unstable();
+        devices.dedup();
+        let user = ids.map(|note| note.label).find(|id| *id != 0);
+        let id = user.or(devices.first().copied());
+        let text = |id| texts.labels.text(id);
+        self.count += 1;
+        self.keys.append_value(person.key.0);
+        self.ids.append_option(id.and_then(text));
+        self.are_users.append_value(person.who == Who::User);
+        self.traits.append_option(texts.traits.text(traits));
+        (self.devices).append_option((!devices.is_empty()).then(|| devices.into_iter().map(text)));
+        self.first.append_option(times.clone().min());
+        self.last.append_option(times.max());
+        self.events.append_value(person.events.len() as i64);
+        Ok(())
+    }
+
+    fn finish(&mut self, field: &Field) -> ArrayRef {
+        let times = |all: &mut TimestampMicrosecondBuilder| {
+            all.finish().with_data_type(field.data_type().clone())
+        };
+        match field.name().as_str() {
+            KEY => Arc::new(self.keys.finish()),
+            PERSON_ID => Arc::new(self.ids.finish()),
+            "is_identified" => Arc::new(self.are_users.finish()),
+            TRAITS | VALUE => Arc::new(self.traits.finish()),
+            DEVICES => Arc::new(self.devices.finish()),
+            "first_seen" => Arc::new(times(&mut self.first)),
+            "last_seen" => Arc::new(times(&mut self.last)),
+            _ => Arc::new(self.events.finish()),
+        }
+    }
+}
+
+impl PartitionStream for PersonTable {
+    fn schema(&self) -> &SchemaRef {
+        &self.schema
+    }
+
+    fn execute(&self, context: Arc<TaskContext>) -> SendableRecordBatchStream {
+        let table = self.clone();
+        let rows = stream::once(Box::pin(async move {
+            let mut reading = table.read(&context).await?;
+            let batches = std::iter::from_fn(move || table.next(&mut reading).transpose());
+            Ok::<_, DataFusionError>(stream::iter(batches))
+        }));
+        Box::pin(RecordBatchStreamAdapter::new(
+            Arc::clone(&self.schema),
+            rows.try_flatten(),
+        ))
+    }
+}
+
+#[async_trait]
+impl TableProvider for PersonTable {
+    fn schema(&self) -> SchemaRef {
+        Arc::clone(&self.schema)
+    }
+
+    fn table_type(&self) -> TableType {
+        TableType::View
+    }
+
+    async fn scan(
+        &self,
+        state: &dyn Session,
+        projection: Option<&Vec<usize>>,
+        _: &[Expr],
+        _: Option<usize>,
+    ) -> Result<Plan> {
+        let mut table = self.clone();
+        if let Some(wanted) = projection {
+            table.schema = Arc::new(self.schema.project(wanted)?);
+        }
+        let rows = StreamingTable::try_new(Arc::clone(&table.schema), vec![Arc::new(table)])?;
+        rows.scan(state, None, &[], None).await
+    }
+}
