@@ -14,20 +14,19 @@ import fcntl
 import json
 import statistics
 import sys
-import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, suppress
+from dataclasses import dataclass
 from fnmatch import fnmatch
 from pathlib import Path
 from typing import Any
 from urllib.error import HTTPError
 
-from bucket import serve_bucket
-from busy import cases, clickhouse, events, folder, pods, questions
+from busy import analytics, cases, clickhouse, events, folder, pods
 from busy.client import Case, Client, iso
 from metrics import TARGET
-from node import Server, serve
+from node import Node, Server
 
 DEFAULTS = {"events": 10_000_000, "timed_ids": False, "product": False, "series": 0, "hours": 8, "scrape_s": 60, "seed": 1}
 QUARTER_HOURS = 13 * 7 * 24
@@ -37,6 +36,16 @@ SHIFTS_S = (7, 37)
 ROW = "{:34} {:9} {:>7} {:>7} {:>7} {:>8} {:>6} {:>7} {:>7}  {:7} {}"
 
 Report = dict[str, Any]
+
+
+@dataclass
+class Cluster(Server):
+    """Requests go to the first node, and the CPU time is that of all."""
+
+    nodes: list[Node]
+
+    def cpu_ms(self) -> float:
+        return sum(node.cpu_ms() for node in self.nodes)
 
 
 def attempt(server: Server, case: Case, client: Client) -> Report:
@@ -131,7 +140,7 @@ def open_day(options: argparse.Namespace) -> Report:
 
 
 def select(day: Report, patterns: list[str]) -> list[Case]:
-    known = pods.cases(day["scrape_s"]) if day["series"] else questions.cases() if day["product"] else cases.cases(day["from_s"])
+    known = pods.cases(day["scrape_s"]) if day["series"] else analytics.cases() if day["product"] else cases.cases(day["from_s"])
     selected: dict[str, Case] = {}
     for pattern in patterns:
         if not (found := {case.name: case for case in known if fnmatch(case.name, pattern) or pattern == case.kind}):
@@ -141,29 +150,33 @@ def select(day: Report, patterns: list[str]) -> list[Case]:
 
 
 def measure_all(options: argparse.Namespace, binary: str, day: Report, selected: list[Case]) -> Iterator[tuple[Case, list[Report]]]:
-    settings, is_cold = folder.settings_of(day) + options.set, options.cold or options.bucket
+    settings = folder.settings_of(day) + options.set
     if not options.as_stored:
         print("CPU s of its maintenance: {:.1f}; of preparing: {:.1f}".format(*folder.prepare(options.folder, binary, settings)))
     print(ROW.format("case", "kind", "first s", "again s", "wall s", "peak MiB", "scans", "other s", "× other", "status", "result"))
     source, data = options.folder / ("kept" if options.as_stored else "prepared"), options.folder / "node"
+    members, is_local = [(data, list[str]())], options.nodes == 1 and not options.bucket
     with ExitStack() as stack:
-        if options.bucket:
-            work = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=options.folder)))
-            settings += [*stack.enter_context(serve_bucket(work / "s3")).settings, "lake.catalog=cluster"]
+        if not is_local:
             folder.copy(source, data)
-            folder.move_to_bucket(binary, data, work / "node", settings)
-            data = work / "node"
+            members = folder.move_to_bucket(stack, binary, data, options.nodes)
+        if not (is_local or options.cold):
+            with ExitStack() as started:
+                for node in folder.serve_all(started, binary, members, settings + folder.ahead_settings(binary)):
+                    folder.maintain(node)
         for case in selected:
             # A copy of the folder would not match the bucket.
-            if not options.bucket:
+            if is_local:
                 folder.copy(source, data)
-            if is_cold:
-                folder.remove(data / "lake-cache")
-            with serve(binary, data, settings + ["lake.state_interval=1h"] * is_cold) as node:
-                runs = measure(node, case, day, options)
+            for own, _ in members if options.cold else []:
+                folder.remove(own / "lake-cache")
+            with ExitStack() as started:
+                nodes = folder.serve_all(started, binary, members, settings + ["lake.state_interval=1h"] * options.cold)
+                cluster = Cluster(nodes[0].url, nodes[0].pid, nodes)
+                runs = measure(cluster, case, day, options)
                 if options.erase:
-                    folder.erase_user(node)
-                    runs.append(measure(node, case, day, options)[0])
+                    folder.erase_user(nodes[0])
+                    runs.append(measure(cluster, case, day, options)[0])
                 yield case, runs
 
 
@@ -211,7 +224,8 @@ if __name__ == "__main__":
     parser.add_argument("--compare", action="store_true", help="also measures ClickHouse, or VictoriaMetrics")
     parser.add_argument("--as-stored", action="store_true", help="skips each binary's `lake maintain`")
     parser.add_argument("--cold", action="store_true", help="starts with empty caches on disk, and prepares nothing")
-    parser.add_argument("--bucket", action="store_true", help="reads from the delayed bucket, with empty caches")
+    parser.add_argument("--bucket", action="store_true", help="reads from the delayed bucket")
+    parser.add_argument("--nodes", type=int, default=1, help="several share the delayed bucket")
     parser.add_argument("--erase", action="store_true", help="runs each case once more, after a user was deleted")
     parser.add_argument("--environment", default="", help="chooses it in the views; the spans and lines are in `production`")
     parser.add_argument("--set", action="append", default=[], metavar="SETTING=VALUE", help="for the measured nodes")

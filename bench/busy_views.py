@@ -12,15 +12,13 @@ import json
 import os
 import subprocess
 import sys
-import tempfile
 import time
 from contextlib import ExitStack
 from pathlib import Path
 
-from bucket import serve_bucket
 from busy import events, folder
 from busy.client import iso
-from node import Node, free_address, print_report, serve, wait_until
+from node import Node, print_report
 
 SETTINGS = [*folder.SETTINGS, "memory_budget=1GiB"]
 TOUR_MAX_S = 3600
@@ -30,19 +28,9 @@ def start(stack: ExitStack, options: argparse.Namespace) -> list[Node]:
     binary, data = options.binary, options.folder / "node"
     folder.copy(options.folder / "kept", data)
     stack.callback(folder.remove, data)
-    if options.nodes == 1 and not options.bucket:
-        return [stack.enter_context(serve(binary, data, SETTINGS))]
-    work = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=options.folder)))
-    settings = [*SETTINGS, *stack.enter_context(serve_bucket(work / "s3")).settings, "lake.catalog=cluster"]
-    folder.move_to_bucket(binary, data, work / "0", settings)
-    (work / "secret").write_text("the secret of a benchmark")
-    nodes, first = list[Node](), free_address()
-    for number in range(options.nodes):
-        address = free_address() if nodes else first
-        member = [f"join={first}", f"cluster_addr={address}", f"advertise_addr={address}", f"cluster_secret_file={work / 'secret'}"]
-        nodes.append(stack.enter_context(serve(binary, work / str(number), settings + member)))
-    wait_until("the replicas are placed", lambda: not json.loads(nodes[0].run("cluster", "status", "--json")).get("next_step"), 1)
-    return nodes
+    is_local = options.nodes == 1 and not options.bucket
+    members = [(data, [])] if is_local else folder.move_to_bucket(stack, binary, data, options.nodes)
+    return folder.serve_all(stack, binary, members, SETTINGS)
 
 
 def main(options: argparse.Namespace) -> None:

@@ -14,13 +14,17 @@ import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
+from bucket import serve_bucket
 from metrics import HEADERS, Connection
-from node import Node, Server, serve, wait_until
+from node import Node, Server, free_address, serve, wait_until
 
 from busy import clickhouse, events, pods, product
 
@@ -173,13 +177,28 @@ def prepare(folder: Path, binary: str, settings: list[str]) -> tuple[float, floa
     return cpu_s[0], cpu_s[1]
 
 
-def move_to_bucket(binary: str, data: Path, target: Path, settings: list[str]) -> None:
-    """Makes `target` the folder of a node with the same events, whose lake is in the bucket that the settings name."""
-    backup = target.parent / "backup"
+def move_to_bucket(stack: ExitStack, binary: str, data: Path, nodes: int) -> list[tuple[Path, list[str]]]:
+    """Restores the events of `data` into the delayed bucket. Returns the folder and the settings of each node."""
+    work = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=data.parent)))
+    settings = [*stack.enter_context(serve_bucket(work / "s3")).settings, "lake.catalog=cluster"]
     with serve(binary, data, SETTINGS) as node:
-        node.run("backup", str(backup))
-    subprocess.check_output([binary, "restore", backup, f"--data-dir={target}", *(f"--set={one}" for one in settings)])
-    remove(backup)
+        node.run("backup", str(work / "backup"))
+    restore = [binary, "restore", str(work / "backup"), f"--data-dir={work / '0'}"]
+    subprocess.check_output([*restore, *(f"--set={one}" for one in settings)])
+    remove(work / "backup")
+    (work / "secret").write_text("the secret of a benchmark")
+    addresses = [free_address() for _ in range(nodes)]
+    settings += [f"join={addresses[0]}", f"cluster_secret_file={work / 'secret'}"]
+    return [(work / str(at), [*settings, f"cluster_addr={own}", f"advertise_addr={own}"]) for at, own in enumerate(addresses)]
+
+
+def serve_all(stack: ExitStack, binary: str, members: list[tuple[Path, list[str]]], settings: list[str]) -> list[Node]:
+    """After a restart, a node is ready only once most of the others have started."""
+    with ThreadPoolExecutor(len(members)) as threads:
+        nodes = list(threads.map(lambda one: stack.enter_context(serve(binary, one[0], settings + one[1])), members))
+    if nodes[1:]:
+        wait_until("the replicas are placed", lambda: not json.loads(nodes[0].run("cluster", "status", "--json")).get("next_step"), 1)
+    return nodes
 
 
 def erase_user(node: Node) -> None:

@@ -1,4 +1,4 @@
-"""The questions of product analytics. The figures of each are compared with ClickHouse's, in order and without zeros."""
+"""The reports of product analytics. The figures of each are compared with ClickHouse's, in order and without zeros."""
 
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -47,7 +47,7 @@ def report(name: str, kind: str, figures: Figures, clickhouse: str, days: int = 
 
     if days:
         clickhouse = clickhouse.replace("$range", f"$range AND timestamp >= now() - {days * DAY_S}")
-    return Case(name, "question", run, "coverage", clickhouse, figures=figures)
+    return Case(name, "report", run, "coverage", clickhouse, figures=figures)
 
 
 def track(name: str, clickhouse: str, **body: Any) -> Case:
@@ -68,7 +68,7 @@ def cohort(name: str, clickhouse: str, activity: dict[str, str]) -> Case:
     return report(name, "cohort", figures, clickhouse, anchor={"event": "Signup"}, activity=activity, periods=12)
 
 
-def questions() -> Iterator[Case]:
+def reports() -> Iterator[Case]:
     bought, people = "name = 'Purchase'", "uniqExact(person)"
     revenue: dict[str, Any] = {"event": "Purchase", "aggregate": "sum", "field": "properties.price"}
     active: dict[str, Any] = {"event": "*", "aggregate": "unique"}
@@ -87,11 +87,11 @@ def questions() -> Iterator[Case]:
     yield cohort("cohorts", ch_cohort(bought), steps[2])
     yield cohort("cohorts_any", ch_cohort(CH_ANY), ANY)
     yield report("sessions", "sessions", lambda reply: [reply["points"][0]["sessions"]], CH_SESSIONS)
-    yield Case("paths", "question", lambda c: c.post("analytics/paths", event=steps[0]), "Activation")
+    yield Case("paths", "report", lambda c: c.post("analytics/paths", event=steps[0]), "Activation")
     users = "SELECT traits.plan, count(*) AS n FROM persons WHERE is_identified GROUP BY 1 ORDER BY 1"
     by_plan = f"SELECT {people} AS n FROM events WHERE plan <> '' GROUP BY plan ORDER BY plan"
-    yield Case("users_by_plan", "question", lambda c: c.sql(users), "team", by_plan, figures=lambda rows: [row["n"] for row in rows])
-    yield Case("person_by_address", "question", lambda c: c.get("persons", who="abc@mail"), "last_seen")
+    yield Case("users_by_plan", "report", lambda c: c.sql(users), "team", by_plan, figures=lambda rows: [row["n"] for row in rows])
+    yield Case("person_by_address", "report", lambda c: c.get("persons", who="abc@mail"), "last_seen")
 
 
 def cases() -> list[Case]:
@@ -99,4 +99,4 @@ def cases() -> list[Case]:
         Case("dashboard_product", "view", partial(dashboard, name="product"), "Purchase"),
         Case("people", "view", lambda c: c.get("persons"), "last_seen"),
     ]
-    return [*questions(), *views, *(replace(case, clickhouse="") for case in recipes() if "active" in case.name)]
+    return [*reports(), *views, *(replace(case, clickhouse="") for case in recipes() if "active" in case.name)]
