@@ -14,7 +14,7 @@ mod exact_sum;
 mod final_vitals;
 mod grouping;
 pub(crate) mod has_word;
-mod id_key;
+pub(crate) mod id_key;
 mod internal;
 mod json_get;
 pub mod json_syntax;

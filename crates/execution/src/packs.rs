@@ -7,16 +7,16 @@
 pub mod aggregate;
 mod writer;
 
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, StringArray};
 use arrow::buffer::{Buffer, NullBuffer, OffsetBuffer};
 use datafusion::common::{Result, internal_datafusion_err};
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::xxh3_128;
 
-const KEY_BYTES: usize = 12;
+use crate::functions::id_key::KEY_BYTES;
+pub use crate::functions::id_key::Key;
+
 /// A run begins with its key, and two bytes for its length and its [`Who`].
 pub(crate) const HEAD_BYTES: usize = KEY_BYTES + 2;
 /// An actor with more events has several runs.
@@ -26,43 +26,6 @@ pub(crate) const PADDING: [u8; 8] = [0; 8];
 /// The length of a text that is null.
 const NULL: u32 = u32::MAX;
 
-/// An id as 96 bits of its hash. Among a billion ids, the chance that any two are equal is below 10⁻¹¹.
-///
-/// The hash is not secret. To collide with an id, a sender must know it, and could as well send it.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Key(pub [u8; KEY_BYTES]);
-
-impl Key {
-    #[must_use]
-    pub fn of(id: &str) -> Self {
-        Self::of_bytes(id.as_bytes())
-    }
-
-    pub(crate) fn of_bytes(bytes: &[u8]) -> Self {
-        let hash = xxh3_128(bytes).to_le_bytes();
-        Self(std::array::from_fn(|at| hash[at]))
-    }
-
-    /// 64 of its bits.
-    #[must_use]
-    pub fn short(self) -> u64 {
-        u64::from_le_bytes(std::array::from_fn(|at| self.0[at]))
-    }
-
-    /// One of 256 equal parts of all keys.
-    #[must_use]
-    pub fn part(self) -> usize {
-        usize::from(self.0[KEY_BYTES - 1])
-    }
-}
-
-impl Hash for Key {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        state.write_u64(self.short());
-        state.write_u32(u32::from_le_bytes(std::array::from_fn(|at| self.0[8 + at])));
-    }
-}
-
 /// The id that a key was made of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Who {
@@ -70,7 +33,7 @@ pub enum Who {
     /// An anonymous id, which may have an owner.
     Device,
     /// The events have no id.
-    Nobody,
+    Unknown,
 }
 
 /// The start of a run.
@@ -88,7 +51,7 @@ impl Head {
         let rest = u16::from_le_bytes([bytes[KEY_BYTES], bytes[KEY_BYTES + 1]]);
         Self {
             key: Key(std::array::from_fn(|at| bytes[at])),
-            who: [Who::User, Who::Device, Who::Nobody, Who::Nobody][usize::from(rest & 3)],
+            who: [Who::User, Who::Device, Who::Unknown, Who::Unknown][usize::from(rest & 3)],
             events: usize::from(rest >> 2),
         }
     }

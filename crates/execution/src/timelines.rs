@@ -77,7 +77,7 @@ pub struct Timeline {
     pub hot: u64,
 }
 
-/// What is needed to decode the runs of a pack.
+/// Decodes the runs of one pack.
 struct Origin {
     format: Format,
     kinds: Vec<Kind>,
@@ -91,20 +91,20 @@ pub struct Timelines {
     origins: Vec<Origin>,
     /// Without them, [`Timelines::resolve`] must follow.
     links: Option<Arc<Links>>,
-    has_nobody: bool,
-    nobodies: u64,
+    has_unknown: bool,
+    unknown_runs: u64,
     next_part: usize,
 }
 
 impl Timelines {
-    /// Events without an actor are left out, unless it `has_nobody`.
-    pub fn new(pool: &Arc<dyn MemoryPool>, links: Option<Arc<Links>>, has_nobody: bool) -> Self {
+    /// Events without an actor are left out, unless it `has_unknown`.
+    pub fn new(pool: &Arc<dyn MemoryPool>, links: Option<Arc<Links>>, has_unknown: bool) -> Self {
         Self {
             parts: Parts::new(pool, 2 * PARTS),
             origins: Vec::new(),
             links,
-            has_nobody,
-            nobodies: 0,
+            has_unknown,
+            unknown_runs: 0,
             next_part: 0,
         }
     }
@@ -120,17 +120,16 @@ impl Timelines {
             return Ok(());
         }
         let (format, number) = (pack.format, narrow(self.origins.len()));
-        self.links.iter().for_each(|links| links.preload(pack));
         for (mut head, events) in pack.runs() {
             let mut first_part = 0;
             match (head.who, &self.links) {
                 (Who::User, _) => {}
                 (Who::Device, Some(links)) => head.key = links.person(head.key),
                 (Who::Device, None) => first_part = PARTS,
-                (Who::Nobody, _) if !self.has_nobody => continue,
-                (Who::Nobody, _) => {
-                    self.nobodies += 1;
-                    head.key = Key::of_bytes(&(!self.nobodies).to_le_bytes());
+                (Who::Unknown, _) if !self.has_unknown => continue,
+                (Who::Unknown, _) => {
+                    self.unknown_runs += 1;
+                    head.key = Key::of_bytes(&(!self.unknown_runs).to_le_bytes());
                 }
             }
             let events = &events[..head.events * format.event_bytes];
@@ -192,7 +191,7 @@ impl Timelines {
         self.parts.fit(held).map_err(failed)?;
         let mut timeline = Timeline {
             key: Key::default(),
-            who: Who::Nobody,
+            who: Who::Unknown,
             events: Vec::new(),
             notes: Vec::new(),
             hot: 0,
@@ -202,17 +201,15 @@ impl Timelines {
             let own = own
                 .iter()
                 .map(|place| all[(place & u128::from(u32::MAX)) as usize]);
+            let entries: usize = own.clone().map(|run| Head::read(run).events).sum();
+            if entries > entries_max {
+                entries_max = entries.next_power_of_two();
+                (self.parts.fit(held + entries_max * size_of::<Entry>())).map_err(failed)?;
+            }
             timeline.events.clear();
             timeline.notes.clear();
-            (timeline.who, timeline.hot) = (Who::Nobody, 0);
-            for run in own {
-                timeline.add(origin(&self.origins, run), run);
-                let entries = timeline.events.capacity() + timeline.notes.capacity();
-                if entries > entries_max {
-                    entries_max = entries;
-                    (self.parts.fit(held + entries * size_of::<Entry>())).map_err(failed)?;
-                }
-            }
+            (timeline.who, timeline.hot) = (Who::Unknown, 0);
+            own.for_each(|run| timeline.add(origin(&self.origins, run), run));
             if !(timeline.events.is_empty() && timeline.notes.is_empty()) {
                 take(&mut timeline)?;
             }

@@ -79,7 +79,7 @@ pub(crate) enum Content {
     Abandoned,
 }
 
-/// What is known of a function's results: their state and, unless they are stored, their hash.
+/// The state of a function's results and, unless they are stored, their hash.
 pub(crate) type Outcome = (Content, u128);
 
 /// A path that has the values of a real column in a sample. It is compared with that instead of stored.

@@ -69,7 +69,8 @@ impl Engine {
         if needs.reads_other_events() {
             let resolver = Resolver::of(self, tenant, &events, deferred).await?;
             let mut traits = None;
-            if needs.has(PERSON) && reads_packs(needs) {
+            // A join of the links needs the memory.
+            if needs.has(PERSON) && resolver.has_links && reads_packs(needs) {
                 let (events, _) = scanned(tenant, &events)?;
                 traits = Some(PersonTable::of_traits(
                     self,

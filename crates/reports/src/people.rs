@@ -195,7 +195,7 @@ impl Reader {
         let counted = self.engine.run_query(|engine| async move {
             Box::pin(
                 Track::of(&request, now_us)?
-                    .without_nobody()
+                    .without_unknown()
                     .run(&engine, &tenant, now_us),
             )
             .await

@@ -151,7 +151,7 @@ impl ByTime {
             let start_us = slot << Self::SLOT_BITS;
             let (first, last) = (
                 function(start_us),
-                function(start_us + (1 << Self::SLOT_BITS) - 1),
+                function(start_us | ((1 << Self::SLOT_BITS) - 1)),
             );
             self.0[place] = (slot, (first == last).then_some(first));
         }

@@ -51,7 +51,7 @@ impl Writer {
             let user = text(users, row).filter(is_real).map(|id| (id, Who::User));
             let device = || Some((text(devices, row).filter(is_real)?, Who::Device));
             let actor = (user.or_else(device)).map(|(id, who)| (Key::of(id), who));
-            let actor = actor.unwrap_or((Key::default(), Who::Nobody));
+            let actor = actor.unwrap_or((Key::default(), Who::Unknown));
             let number = *self.numbers.entry(actor).or_insert_with(|| {
                 self.actors.push(actor);
                 narrow(self.actors.len() - 1)
@@ -226,7 +226,7 @@ mod tests {
             let mut expected = Vec::from_iter(rows.iter().map(|(ids, at_us, shard, seq)| {
                 let [user, device] = [0, 1].map(|at| placeholders.real(ids[at]));
                 let who = user.map(|_| Who::User).or(device.map(|_| Who::Device));
-                let (key, who) = (user.or(device).map(Key::of), who.unwrap_or(Who::Nobody));
+                let (key, who) = (user.or(device).map(Key::of), who.unwrap_or(Who::Unknown));
                 let place = (at_us, shard, seq);
                 format!("{:?}", (key.unwrap_or_default(), who, place, &ids[2..]))
             }));

@@ -81,7 +81,6 @@ impl Links {
     ) -> Result<bool> {
         let (kinds, mut has_changed) = (pack.kinds()?, false);
         let users = kinds[0].as_string::<i32>();
-        links.preload(pack);
         for (head, events) in pack.runs() {
             if head.who == Who::Device && parts.contains(&head.key.part()) {
                 for at in 0..head.events {
@@ -121,17 +120,6 @@ impl Links {
         users.push_str(user);
         let end = position(users.len());
         self.owners.insert(anonymous, Owner { at_us, start, end });
-    }
-
-    /// Loads the entries of a pack's anonymous ids into the CPU's cache. In a short loop, the misses overlap.
-    pub(crate) fn preload(&self, pack: &Pack<'_>) {
-        let devices = pack.runs().filter(|(head, _)| head.who == Who::Device);
-        let keys = Vec::from_iter(devices.map(|(head, _)| head.key));
-        let owners = Vec::from_iter(keys.iter().filter_map(|key| self.owners.get(key)));
-        let firsts = owners
-            .iter()
-            .filter_map(|owner| self.users.as_bytes().get(owner.start as usize));
-        std::hint::black_box(firsts.fold(0, |all, first| all ^ first));
     }
 
     /// The person of an anonymous id.

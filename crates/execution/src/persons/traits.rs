@@ -15,7 +15,6 @@ use serde_json::value::RawValue;
 
 use crate::functions::arena::Texts;
 use crate::packs::Key;
-use crate::timelines::Entry;
 
 /// The memory of one trait besides its key and value.
 const TRAIT_BYTES: usize = 96;
@@ -129,18 +128,15 @@ impl TraitTexts {
         Ok(number)
     }
 
-    /// The number of the latest values of these notes, whose labels are such numbers.
-    pub fn latest<'a>(&mut self, notes: impl Iterator<Item = &'a Entry> + Clone) -> Result<u32> {
-        let first = notes.clone().next().map_or(0, |note| note.label);
-        if notes.clone().all(|note| note.label == first) {
+    /// The number of the latest values of some objects, given their numbers, times and positions.
+    pub fn latest(&mut self, objects: impl Iterator<Item = (u32, Order)> + Clone) -> Result<u32> {
+        let first = objects.clone().next().map_or(0, |(number, _)| number);
+        if objects.clone().all(|(number, _)| number == first) {
             return Ok(first);
         }
         let mut traits = Traits::new(&self.keys);
-        for note in notes {
-            traits.add(
-                self.text(note.label).unwrap_or_default(),
-                (note.at_us, note.seq),
-            );
+        for (number, order) in objects {
+            traits.add(self.text(number).unwrap_or_default(), order);
         }
         Ok(traits.json()?.map_or(0, |json| self.texts.add(&json)))
     }

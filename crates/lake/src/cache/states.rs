@@ -84,7 +84,7 @@ impl States {
     /// The size of all states that it can hold.
     #[must_use]
     pub fn capacity_bytes(&self) -> u64 {
-        self.disk_bytes_max.max(self.bytes_max as u64)
+        (self.disk.as_ref()).map_or(self.bytes_max as u64, |_| self.disk_bytes_max)
     }
 
     /// The memory in use.

@@ -65,8 +65,8 @@ pub struct Selection {
     pub labels_first_step: bool,
     /// Whether the events that have the first bit count before the range too.
     pub has_earlier: bool,
-    /// Whether events without an actor are shown too, in timelines of nobody.
-    pub has_nobody: bool,
+    /// Whether events without an actor are shown too, in timelines of their own.
+    pub has_unknown: bool,
     /// Whether the events of a timeline are in the order of time.
     pub is_ordered: bool,
 }
@@ -84,7 +84,7 @@ impl Selection {
             mark: None,
             labels_first_step: false,
             has_earlier: false,
-            has_nobody: false,
+            has_unknown: false,
             is_ordered: true,
         }
     }
@@ -145,10 +145,10 @@ impl Source {
         take: &mut (dyn FnMut(&Timeline) -> Result<usize, QueryError> + Send),
     ) -> Result<(Texts, [u64; 2]), QueryError> {
         let of = |error| QueryError::of(error, self.memory_bytes);
-        let earlier = selection.earlier();
+        let first = selection.steps[0].whole();
         let mut of_person = OfPerson::take_from(&mut selection, self).map_err(of)?;
         let mut inputs = Vec::new();
-        for part in earlier.iter().chain([&selection]) {
+        for part in selection.earlier(first).iter().chain([&selection]) {
             inputs.extend(Box::pin(inputs::of(part, self)).await.map_err(of)?);
         }
         if of_person.is_some() {
@@ -160,7 +160,7 @@ impl Source {
         }
         let actors = Actors {
             are_persons: selection.actor.is_person(),
-            has_nobody: selection.has_nobody,
+            has_unknown: selection.has_unknown,
             traits: self.needs.person_keys.clone(),
         };
         let pool = Arc::clone(&self.session.runtime_env().memory_pool);

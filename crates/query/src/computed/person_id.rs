@@ -19,7 +19,7 @@ use crate::{Engine, Progress, QueryError};
 pub(super) struct Resolver {
     /// The function of `actor_id` and `anonymous_id`.
     person: ScalarUDF,
-    has_links: bool,
+    pub(super) has_links: bool,
     /// The same events, whatever the range of a panel or a rule is.
     pub(super) all_time: DataFrame,
 }

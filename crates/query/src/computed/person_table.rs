@@ -110,7 +110,7 @@ impl PersonTable {
         let all = Packings::of(&self.engine, self.events.clone())?;
         let actors = Actors {
             are_persons: true,
-            has_nobody: false,
+            has_unknown: false,
             traits: self.keys.clone().unwrap_or(Keys::All),
         };
         let reading = Reading::of(&all, self.inputs(&all)?, actors, context.memory_pool());

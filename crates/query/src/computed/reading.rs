@@ -74,7 +74,7 @@ pub(crate) struct Reading {
 /// The timelines that a reading has.
 pub(crate) struct Actors {
     pub(crate) are_persons: bool,
-    pub(crate) has_nobody: bool,
+    pub(crate) has_unknown: bool,
     pub(crate) traits: Keys,
 }
 
@@ -86,7 +86,9 @@ impl Numbered {
     /// The number of a person's traits.
     pub(crate) fn traits_of(&mut self, person: &Timeline) -> Result<u32, QueryError> {
         let notes = person.notes.iter().filter(|note| note.steps == TRAITS);
-        self.traits.latest(notes).map_err(failed)
+        (self.traits)
+            .latest(notes.map(|note| (note.label, (note.at_us, note.seq))))
+            .map_err(failed)
     }
 
     fn kinds(
@@ -160,7 +162,7 @@ impl Reading {
         };
         let has_links = links.is_some();
         let mut reading = Self {
-            timelines: Timelines::new(pool, links, actors.has_nobody),
+            timelines: Timelines::new(pool, links, actors.has_unknown),
             texts: Numbered {
                 labels: Texts::default(),
                 traits: TraitTexts::new(actors.traits),

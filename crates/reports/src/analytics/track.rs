@@ -32,7 +32,7 @@ pub(crate) struct Track {
     needs: Needs,
     range: Range,
     /// Whether events without a person count in the coverage and the groups.
-    has_nobody: bool,
+    has_unknown: bool,
 }
 
 #[derive(Debug, Default)]
@@ -65,14 +65,14 @@ impl Track {
             series: Series::of(&request.by, &request.every, &range, now_us)?,
             timezone: request.timezone.clone(),
             range,
-            has_nobody: true,
+            has_unknown: true,
         })
     }
 
     /// The same count of persons, which skips the events without one.
-    pub(crate) fn without_nobody(self) -> Self {
+    pub(crate) fn without_unknown(self) -> Self {
         Self {
-            has_nobody: false,
+            has_unknown: false,
             ..self
         }
     }
@@ -85,7 +85,7 @@ impl Track {
     ) -> Result<proto::TrackResponse, QueryError> {
         // Timelines would keep each of the many spans and lines that have no person.
         let are_few =
-            !(self.has_nobody && self.event.is_empty()) || self.needs.has("is_product_event");
+            !(self.has_unknown && self.event.is_empty()) || self.needs.has("is_product_event");
         let (points, coverage) = match &self.measure {
             Measure::Unique(actor) if actor.is_person() && are_few => {
                 let persons = Persons(&self, actor);

@@ -27,10 +27,10 @@ use crate::session::Executable;
 use crate::{Optimization, runtime};
 
 impl Selection {
-    /// The part that is before the range, if it has one.
-    pub(super) fn earlier(&self) -> Option<Self> {
+    /// The part that is before the range, if it has one. It takes the condition for the first bit.
+    pub(super) fn earlier(&self, first: Expr) -> Option<Self> {
         let from_us = self.range.from_us.filter(|_| self.has_earlier)?;
-        let first = Step::of(self.steps[0].whole());
+        let first = Step::of(first);
         let range = Range {
             from_us: None,
             to_us: Some(from_us - 1),
@@ -45,7 +45,7 @@ impl Selection {
     }
 }
 
-/// What is known of the events of a step from its conditions.
+/// The facts about the events of a step that follow from its conditions.
 struct Known {
     events: Expr,
     name: Option<String>,
@@ -211,7 +211,7 @@ impl Chooser<'_> {
         let (selection, source) = (self.selection, self.source);
         let actor = (!selection.actor.is_person()).then(|| selection.actor.id.clone());
         let has_actor =
-            (!selection.has_nobody).then(|| actor.clone().map_or_else(has_id, Expr::is_not_null));
+            (!selection.has_unknown).then(|| actor.clone().map_or_else(has_id, Expr::is_not_null));
         let condition = (selection.filter.iter().cloned().chain(has_actor)).fold(events, Expr::and);
         let are_alike = (selection.steps.windows(2)).all(|pair| pair[0].events == pair[1].events);
         let met = |step: &Step| match are_alike {

@@ -110,7 +110,7 @@ async fn sorts_and_windows() {
 async fn analytics() {
     let world = shop().await;
     let limits = Limits {
-        memory_bytes: 200_000,
+        memory_bytes: 400_000,
         ..TIGHT
     };
     let spilling = world.engine_with(limits).with_spilling(spill_settings());

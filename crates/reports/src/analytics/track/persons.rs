@@ -54,7 +54,7 @@ impl Report for Persons<'_> {
         Ok(Selection {
             label: track.by.as_ref().map(Field::text),
             // Their groups are listed too.
-            has_nobody: track.has_nobody,
+            has_unknown: track.has_unknown,
             is_ordered: false,
             ..Selection::of(actor, track.range, filter, vec![Step::of(named)])
         })
@@ -67,7 +67,7 @@ impl Report for Persons<'_> {
             let point = (event.label, series.bucket(&mut counts.buckets, event.at_us));
             if last.replace(point) != Some(point) {
                 let (persons, newest) = counts.all.entry(point).or_default();
-                *persons += u64::from(*newest != counts.timelines && person.who != Who::Nobody);
+                *persons += u64::from(*newest != counts.timelines && person.who != Who::Unknown);
                 *newest = counts.timelines;
             }
         }

@@ -218,11 +218,11 @@ async fn packs_agree_with_the_events_also_after_late_ones_an_erasure_and_damage(
         );
         compare_with_sql(&engine, &general).await;
         let kinds = ["track", "funnel", "cohort", "sessions", "paths"].repeat(4);
-        let questions = kinds
+        let requests = kinds
             .into_iter()
             .map(|kind| (kind, question(&mut random, kind)));
         for (kind, request) in
-            Vec::from_iter(questions.chain(STATEMENTS.map(|sql| ("sql", json!(sql)))))
+            Vec::from_iter(requests.chain(STATEMENTS.map(|sql| ("sql", json!(sql)))))
         {
             let found = ask(&engine, kind, &request).await;
             assert_eq!(
@@ -314,7 +314,7 @@ async fn after_a_start_no_settled_row_is_decoded_whatever_the_history() {
     let decoded = count_decoded();
     let (a, b) = (json!({ "event": "a" }), json!({ "event": "b" }));
     let live = "search('env:live') AND NOT is_crawler";
-    let questions = [
+    let requests = [
         (
             "track",
             json!({ "event": "*", "aggregate": "unique", "from": time(2 * HOUR_US + 7) }),
@@ -337,7 +337,7 @@ async fn after_a_start_no_settled_row_is_decoded_whatever_the_history() {
     for events in [add, add_more] {
         let mut shop = Shop::of(events).await;
         shop.prepare(END_US).await;
-        for (kind, request) in &questions {
+        for (kind, request) in &requests {
             for (off, decodes) in [(&[][..], false), (&[Optimization::CachedStates], true)] {
                 let engine = shop.restart().await.without(off);
                 decoded.store(0, Relaxed);
