@@ -40,6 +40,8 @@ impl Parts {
             memory: MemoryConsumer::new("timelines").register(pool),
             chunk_bytes: 0,
             chunk_bytes_max: match pool.memory_limit() {
+                // The joins of such a plan count on most of the memory.
+                MemoryLimit::Finite(bytes) if Scope::current().is_spilling() => bytes / 8,
                 MemoryLimit::Finite(bytes) => bytes / 2,
                 _ => usize::MAX,
             },

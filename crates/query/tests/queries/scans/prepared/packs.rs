@@ -18,8 +18,12 @@ use crate::support::spill_settings;
 
 const NAMES: [&str; 4] = ["a", "b", "c", "identify"];
 
-/// Both tenants have the same anonymous ids, with other users. Some spans have the name of a step.
 fn add(batch: &mut BatchBuilder, tenant: &str, n: i64) {
+    add_among(batch, tenant, n, 300);
+}
+
+/// Both tenants have the same anonymous ids, with other users. Some spans have the name of a step.
+fn add_among(batch: &mut BatchBuilder, tenant: &str, n: i64, devices: u16) {
     let mut random = Rng::with_seed(n.cast_unsigned() * 8 + tenant.len() as u64);
     for part in 0..3 {
         let mut pick = |all: &[&'static str]| *random.choice(all).expect("not empty");
@@ -39,7 +43,7 @@ fn add(batch: &mut BatchBuilder, tenant: &str, n: i64) {
             "7",
         ]);
         let agent = pick(&["Mozilla/5.0 Firefox/140.0", "Googlebot/2.1"]);
-        let (user, device) = (random.u8(..30), random.u16(..300));
+        let (user, device) = (random.u8(..30), random.u16(..devices));
         batch.row(None, |row| {
             row.str(Column::Id, &format!("{n} {part}"));
             row.str(Column::Ns, tenant);
@@ -236,37 +240,67 @@ async fn packs_agree_with_the_events_also_after_late_ones_an_erasure_and_damage(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn results_are_the_same_on_three_nodes_and_with_little_memory() {
+async fn results_are_the_same_on_three_nodes() {
     let mut shop = Shop::of(add).await;
     shop.prepare(END_US).await;
     let (engine, mut random) = (shop.restart().await, Rng::with_seed(2));
+    let nodes = cluster(&shop.restart().await);
+    let kinds = ["track", "funnel", "cohort", "sessions", "paths"].repeat(2);
+    let requests = kinds
+        .into_iter()
+        .map(|kind| (kind, question(&mut random, kind)));
+    for (kind, request) in Vec::from_iter(requests.chain(STATEMENTS.map(|sql| ("sql", json!(sql)))))
+    {
+        let expected = ask(&engine, kind, &request).await;
+        assert_eq!(ask(&nodes[0], kind, &request).await, expected, "{request}");
+    }
+    let counts = nodes[0].distribution_counts();
+    assert!(counts.coordinated > 0 && counts.failed == 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn links_and_timelines_may_exceed_the_memory() {
+    const MEMORY_BYTES: usize = 600_000;
+    let mut shop = Shop::of(|batch, tenant, n| {
+        (0..12).for_each(|more| add_among(batch, tenant, n + more * 3 * TRACES, 20_000));
+    })
+    .await;
+    shop.prepare(END_US).await;
+    let engine = shop.restart().await;
+    // Each takes at least 29 bytes, and a query holds a quarter of its memory of them at a time.
+    let links =
+        "SELECT count(DISTINCT anonymous_id) AS n FROM events WHERE actor_id LIKE 'default%'";
+    let links = ask(&engine, "sql", &json!(links)).await[0]["n"].as_u64();
+    assert!(links > Some(MEMORY_BYTES as u64 / 4 / 29), "{links:?}");
     let limits = Limits {
-        memory_bytes: 100_000,
+        memory_bytes: MEMORY_BYTES,
         ..LIMITS
     };
-    // The links then need several readings, and the timelines spill.
     let tight = Engine::new(
         Arc::clone(&shop.hot) as _,
         Some(Arc::new(shop.cold.lake.clone())),
         limits,
     );
     let tight = (tight.with_persons(Placeholders::default(), 1)).with_spilling(spill_settings());
-    let nodes = cluster(&shop.restart().await);
-    for kind in ["track", "funnel", "cohort", "sessions", "paths"].repeat(2) {
-        let request = question(&mut random, kind);
-        let expected = ask(&engine, kind, &request).await;
-        for other in [&nodes[0], &tight] {
-            assert_eq!(ask(other, kind, &request).await, expected, "{request}");
-        }
-    }
-    for sql in STATEMENTS.map(Value::from) {
-        assert_eq!(
-            ask(&nodes[0], "sql", &sql).await,
-            ask(&engine, "sql", &sql).await
+    let (any, b) = (json!({ "event": "*" }), json!({ "event": "b" }));
+    for (kind, request) in [
+        (
+            "track",
+            json!({ "event": "*", "aggregate": "unique", "every": "hour" }),
+        ),
+        (
+            "cohort",
+            json!({ "anchor": b, "activity": any, "periods": 2, "by": "person.plan" }),
+        ),
+        ("paths", json!({ "event": b, "depth": 1 })),
+    ] {
+        let (expected, before) = (
+            ask(&engine, kind, &request).await,
+            tight.spill_usage().written_bytes,
         );
+        assert_eq!(ask(&tight, kind, &request).await, expected, "{request}");
+        assert!(tight.spill_usage().written_bytes > before, "{request}");
     }
-    let counts = nodes[0].distribution_counts();
-    assert!(counts.coordinated > 0 && counts.failed == 0 && tight.spill_usage().written_bytes > 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
