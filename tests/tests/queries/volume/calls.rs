@@ -293,19 +293,22 @@ mod long {
         let visit = &shop.visits(1..2)[0];
         let call = |n: i64| {
             let ids = [2 * n, 2 * n + 1].map(|id| format!("{:016x}", id + 1));
-            let [mut client, mut server] = [("job", 3), ("api", 2)]
+            // A second sample reads the whole trace for a service that is called once.
+            let called = if n == CALLS { "mailer" } else { "api" };
+            let [mut client, mut server] = [("job", 3), (called, 2)]
                 .map(|(name, kind)| span(visit, name, [0, -1], kind, json!({})));
             (client["span_id"], server["parent_id"], server["span_id"]) =
                 (json!(ids[0]), json!(ids[0]), json!(ids[1]));
             (client["id"], server["id"]) = (json!(ids[0]), json!(ids[1]));
             [client, server]
         };
-        shop.store_settled((0..CALLS).flat_map(call).collect())
+        shop.store_settled((0..=CALLS).flat_map(call).collect())
             .await;
         let map = shop.json("/v1/services/map?$day");
+        let calls = [0, 1].map(|at| map["edges"][at]["calls"].as_f64());
         assert_eq!(
-            [&map["share"], &map["edges"][0]["calls"]],
-            [&json!(1.0), &json!(CALLS)],
+            (map["share"].as_f64(), calls),
+            (Some(1.0), [Some(CALLS as f64), Some(1.0)]),
             "{map}"
         );
     }
