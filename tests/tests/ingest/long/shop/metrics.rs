@@ -52,6 +52,9 @@ pub(super) async fn rates_are_those_of_the_requests(server: &Server, shop_url: &
     exported(&client, &total, before).await;
 
     let newest = format!("max(timestamp({orders}))");
+    // A series counts from zero in the window of its first point, so the window starts an export later.
+    let complete_s = value(&client, &newest, SystemTime::now()).await;
+    exported(&client, &format!("{newest} > bool {complete_s} + 1"), 1.0).await;
     let first_s = value(&client, &newest, SystemTime::now()).await;
     for _ in 0..20 {
         assert_eq!(curl::get(&format!("{shop_url}/api/products")).status, 200);
