@@ -95,7 +95,7 @@ impl Source {
     #[boxed]
     pub async fn rows(&self, plan: DataFrame) -> Result<SendableRecordBatchStream, QueryError> {
         let plan = session::Executable::of(plan).await;
-        (plan.and_then(session::Executable::execute))
+        (plan.and_then(|plan| self.packings.engine.execute_here(plan)))
             .map_err(|error| QueryError::of(error, self.memory_bytes))
     }
 

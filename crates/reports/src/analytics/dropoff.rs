@@ -7,6 +7,7 @@ mod evidence;
 mod features;
 mod known;
 mod met;
+mod owners;
 mod releases;
 mod scans;
 mod signals;

@@ -193,3 +193,61 @@ async fn requests_without_a_person_are_unknown() {
     let some = why(&world, [call(1, 2, "web", None)].into_iter(), LATER_US).await;
     assert!(some.unknowns.concat().contains("only 1 of the 30"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn span_belongs_to_an_actor_through_the_trace_of_a_page() {
+    let events = (0..30).flat_map(|n| {
+        let (mut all, trace) = (visit(n, n, n % 2 == 0), format!("t{n}"));
+        all[0]["trace_id"] = json!(trace);
+        let span = json!({ "timestamp": n + 1, "event_type": "trace", "event_name": "GET", "trace_id": trace });
+        all.into_iter().chain((n < 20).then_some(span))
+    });
+    let answer = why(&world(LIMITS).await, events, LATER_US).await;
+    assert_eq!((answer.features.len(), answer.traced), (0, 20));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_release_of_a_service_is_no_feature() {
+    let events = (0..60).flat_map(|n| {
+        let mut all = visit(n, n, n >= 20);
+        all.extend((n < 20).then(|| call(n, n + 1, "help", None)));
+        all.push(call(n, n + 1, "web", None));
+        all.last_mut().unwrap()["service_version"] = json!(if n < 15 { "2" } else { "1" });
+        all
+    });
+    let answer = why(&world(LIMITS).await, events, LATER_US).await;
+    let labels = Vec::from_iter(answer.features.iter().map(|one| one.label.as_str()));
+    assert_eq!((labels, answer.traced), (vec!["web@2"], 60));
+}
+
+/// Those who left make ten times as many calls, each of which fails as often.
+#[tokio::test(flavor = "multi_thread")]
+async fn failures_may_have_many_names_and_exceed_the_kept_rows() {
+    let events = || {
+        (0..120).flat_map(|n| {
+            let polls = (0..if n >= 40 { 1 } else { 10 }).map(move |poll| {
+                call(
+                    n,
+                    n + 2 + poll,
+                    "inbox",
+                    ((n + poll) % 10 == 0).then_some("PollError"),
+                )
+            });
+            let foreign = (0..40).map(move |at| {
+                let mut span = call(1_000, n + 1, "other", Some("Foreign"));
+                span["event_name"] = json!(format!("{n} {at:0100}"));
+                span
+            });
+            let late = (n < 15).then(|| call(n, n + 1, "bank", Some("Timeout")));
+            (visit(n, n, n >= 40).into_iter().chain(polls))
+                .chain(foreign)
+                .chain(late)
+        })
+    };
+    let mut limits = LIMITS;
+    for memory_bytes in [limits.memory_bytes, 4 << 20] {
+        limits.memory_bytes = memory_bytes;
+        let answer = why(&world(limits).await, events(), LATER_US).await;
+        assert_eq!(significant(&answer), ["bank: Timeout 15/0"]);
+    }
+}

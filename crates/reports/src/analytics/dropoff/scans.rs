@@ -7,14 +7,25 @@ use datafusion::execution::memory_pool::{MemoryConsumer, MemoryReservation};
 use datafusion::logical_expr::Expr;
 use datafusion::prelude::{DataFrame, col};
 use futures::TryStreamExt as _;
-use watershed_query::QueryError;
 use watershed_query::analysis::source::Source;
+use watershed_query::{QueryError, batch_bytes};
 use watershed_schema::Column;
+
+/// The rows of a scan are kept for a second visit while they take at most this fraction of the memory.
+const KEPT_SHARE: usize = 8;
 
 /// Runs plans over one source, and accounts for what is kept of their rows.
 pub(super) struct Scans<'a> {
     pub(super) source: &'a Source,
     held: MemoryReservation,
+}
+
+/// A scan that can be visited again.
+pub(super) struct Kept {
+    plan: DataFrame,
+    /// None if they were too many.
+    rows: Option<Vec<RecordBatch>>,
+    _memory: MemoryReservation,
 }
 
 /// The time and the selected texts of an event.
@@ -53,7 +64,7 @@ impl<'a> Scans<'a> {
     }
 
     /// `take` returns the bytes that it has kept since the scan began.
-    async fn run(
+    pub(super) async fn run(
         &mut self,
         plan: DataFrame,
         mut take: impl FnMut(&RecordBatch) -> Result<usize, QueryError> + Send,
@@ -67,36 +78,98 @@ impl<'a> Scans<'a> {
         Ok(())
     }
 
+    fn plan(&self, condition: Expr, texts: Vec<Expr>) -> Result<DataFrame, QueryError> {
+        let texts = texts.into_iter().enumerate();
+        let texts = texts.map(|(place, text)| text.alias(format!("_text{place}")));
+        let columns = Vec::from_iter(std::iter::once(col(Column::Timestamp.name())).chain(texts));
+        let plan = self.source.events.clone().filter(condition);
+        (plan.and_then(|events| events.select(columns))).map_err(|error| QueryError::of(error, 0))
+    }
+
+    /// Whether any event meets a condition.
+    pub(super) async fn has(&mut self, condition: Expr) -> Result<bool, QueryError> {
+        let first = self.plan(condition, Vec::new())?.limit(0, Some(1));
+        let mut count = 0;
+        let take = |rows: &RecordBatch| {
+            count += rows.num_rows();
+            Ok(0)
+        };
+        self.run(first.map_err(QueryError::internal)?, take).await?;
+        Ok(count > 0)
+    }
+
     /// Visits the events that meet a condition. `take` returns the bytes that it adds.
     pub(super) async fn events(
         &mut self,
         condition: Expr,
         texts: Vec<Expr>,
-        mut take: impl FnMut(&Event<'_>) -> usize + Send,
+        take: impl FnMut(&Event<'_>) -> usize + Send,
     ) -> Result<(), QueryError> {
-        let texts = texts.into_iter().enumerate();
-        let texts = texts.map(|(place, text)| text.alias(format!("_text{place}")));
-        let columns = Vec::from_iter(std::iter::once(col(Column::Timestamp.name())).chain(texts));
-        let plan = self.source.events.clone().filter(condition);
-        let plan = plan.and_then(|events| events.select(columns));
-        let mut bytes = 0;
-        let take = |rows: &RecordBatch| {
-            let times = rows.column(0).as_primitive::<TimestampMicrosecondType>();
-            let columns = &Vec::from_iter(
-                rows.columns()[1..]
-                    .iter()
-                    .map(|texts| (texts.as_string::<i32>(), texts.nulls())),
-            );
-            for (row, at_us) in times.values().iter().copied().enumerate() {
-                bytes += take(&Event {
-                    at_us,
-                    columns,
-                    row,
-                });
+        self.run(self.plan(condition, texts)?, each(take)).await
+    }
+
+    /// The same, and [`Self::again`] visits them once more.
+    pub(super) async fn kept(
+        &mut self,
+        condition: Expr,
+        texts: Vec<Expr>,
+        take: impl FnMut(&Event<'_>) -> usize + Send,
+    ) -> Result<Kept, QueryError> {
+        let (plan, memory) = (self.plan(condition, texts)?, self.held.new_empty());
+        let (mut rows, mut take) = (Some(Vec::new()), each(take));
+        let bytes_max = self.source.memory_bytes / KEPT_SHARE;
+        let keep = |more: &RecordBatch| {
+            if let Some(all) = &mut rows {
+                all.push(more.clone());
+                if memory.try_grow(batch_bytes(more)).is_err() || memory.size() > bytes_max {
+                    rows = None;
+                    memory.free();
+                }
             }
-            Ok(bytes)
+            take(more)
         };
-        self.run(plan.map_err(|error| QueryError::of(error, 0))?, take)
-            .await
+        self.run(plan.clone(), keep).await?;
+        Ok(Kept {
+            plan,
+            rows,
+            _memory: memory,
+        })
+    }
+
+    pub(super) async fn again(
+        &mut self,
+        kept: Kept,
+        take: impl FnMut(&Event<'_>) -> usize + Send,
+    ) -> Result<(), QueryError> {
+        let (mut take, before) = (each(take), self.held.size());
+        let Some(all) = &kept.rows else {
+            return self.run(kept.plan, take).await;
+        };
+        watershed_memory::request::compute(|| {
+            (all.iter()).try_for_each(|rows| self.hold(before + take(rows)?))
+        })
+    }
+}
+
+/// Shows each row to `take`, and returns the sum of its results so far.
+fn each(
+    mut take: impl FnMut(&Event<'_>) -> usize + Send,
+) -> impl FnMut(&RecordBatch) -> Result<usize, QueryError> + Send {
+    let mut bytes = 0;
+    move |rows| {
+        let times = rows.column(0).as_primitive::<TimestampMicrosecondType>();
+        let columns = &Vec::from_iter(
+            rows.columns()[1..]
+                .iter()
+                .map(|texts| (texts.as_string::<i32>(), texts.nulls())),
+        );
+        for (row, at_us) in times.values().iter().copied().enumerate() {
+            bytes += take(&Event {
+                at_us,
+                columns,
+                row,
+            });
+        }
+        Ok(bytes)
     }
 }

@@ -173,6 +173,14 @@ impl Subjects {
         })
     }
 
+    /// A condition for the time from `before_us` before the first arrival to `after_us` after the last.
+    pub(super) fn span(&self, before_us: i64, after_us: i64) -> Expr {
+        let ends = self.all.first().zip(self.all.last());
+        ends.map_or(lit(false), |(first, last)| {
+            between(first.reached_us - before_us, last.reached_us + after_us)
+        })
+    }
+
     /// A condition for at least the times from `before_us` before each arrival to `after_us` after it.
     pub(super) fn times(&self, before_us: i64, after_us: i64) -> Expr {
         let Some((first, last)) = self.all.first().zip(self.all.last()) else {
@@ -198,7 +206,7 @@ impl Subjects {
         // Files are selected by the outer bounds.
         periods
             .into_iter()
-            .fold(between(start_us, end_us), Expr::and)
+            .fold(self.span(before_us, after_us), Expr::and)
     }
 }
 
