@@ -22,7 +22,7 @@ use crate::functions::{Internal, dates};
 use crate::limits::bounded::Bounded;
 use crate::limits::bounded::window::OverWindow;
 use crate::packs::aggregate::Packer;
-use crate::persons::{HasPerson, Keys, LatestTraits, Links, PersonOf, PlanLinks, latest_traits};
+use crate::persons::{Keys, LatestTraits, Links, PersonOf, PlanLinks, latest_traits};
 use crate::plans::Plan;
 use crate::upstream::aggregate_shortcuts::Plain;
 use crate::upstream::window_frames::OverFrame;
@@ -44,7 +44,6 @@ enum Scalar {
     Internal(Internal),
     Date,
     PersonOf,
-    HasPerson,
     Postgres(Call),
 }
 
@@ -105,9 +104,6 @@ impl Codec {
         } else if let Some(PersonOf(links)) = inner.downcast_ref() {
             self.share(links);
             Scalar::PersonOf
-        } else if let Some(HasPerson(PersonOf(links))) = inner.downcast_ref() {
-            self.share(links);
-            Scalar::HasPerson
         } else if dates::replacement(function.name()).is_some_and(|ours| *ours == *function) {
             Scalar::Date
         } else {
@@ -117,20 +113,16 @@ impl Codec {
 
     fn scalar(&self, name: &str, description: Scalar) -> Result<Arc<ScalarUDF>> {
         let unknown = || not_impl_datafusion_err!("the function {name}");
-        let person = || {
-            self.links
-                .get()
-                .map(|_| PersonOf(Arc::clone(&self.links)))
-                .ok_or_else(unknown)
-        };
         Ok(match description {
             Scalar::Registered => self.registry.udf(name)?,
             Scalar::Bounded(inner) => Arc::new(Bounded(self.scalar(name, *inner)?).into()),
             Scalar::Internal(internal) => Arc::new(internal.into()),
             Scalar::Postgres(call) => Arc::new(call.into()),
             Scalar::Date => dates::replacement(name).ok_or_else(unknown)?,
-            Scalar::PersonOf => Arc::new(person()?.into()),
-            Scalar::HasPerson => Arc::new(HasPerson(person()?).into()),
+            Scalar::PersonOf => {
+                self.links.get().ok_or_else(unknown)?;
+                Arc::new(PersonOf(Arc::clone(&self.links)).into())
+            }
         })
     }
 

@@ -7,12 +7,15 @@
 pub mod aggregate;
 mod writer;
 
+use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, StringArray};
 use arrow::buffer::{Buffer, NullBuffer, OffsetBuffer};
 use datafusion::common::{Result, internal_datafusion_err};
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 
 use crate::functions::id_key::KEY_BYTES;
 pub use crate::functions::id_key::Key;
@@ -25,6 +28,11 @@ const RUN_EVENTS_MAX: usize = 1_024;
 pub(crate) const PADDING: [u8; 8] = [0; 8];
 /// The length of a text that is null.
 const NULL: u32 = u32::MAX;
+
+/// The keys of a JSON object with their values. Any other text has none.
+pub(crate) fn members(json: &str) -> BTreeMap<Cow<'_, str>, &RawValue> {
+    serde_json::from_str(json).unwrap_or_default()
+}
 
 /// The id that a key was made of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -5,7 +5,6 @@
 
 mod cache;
 mod links;
-mod presence;
 mod traits;
 
 use std::hash::{Hash, Hasher};
@@ -20,10 +19,8 @@ use datafusion::logical_expr::{
 
 pub use cache::{Known, LinkCache};
 pub use links::{ID_BYTES_MAX, Links};
-pub(crate) use presence::HasPerson;
-pub use presence::PersonPresence;
 pub(crate) use traits::LatestTraits;
-pub use traits::{Keys, TraitTexts, latest_traits};
+pub use traits::{Keys, Sent, TraitTexts, latest_traits};
 
 /// The links of one plan. They may be set after it is optimized, when it is known which it needs.
 pub type PlanLinks = Arc<OnceLock<Arc<Links>>>;

@@ -75,6 +75,27 @@ pub struct Timeline {
     pub notes: Vec<Entry>,
     /// The number of its events that are in the hot tier.
     pub hot: u64,
+    /// Neither this timeline nor a later one has an event before this time.
+    pub earliest_us: i64,
+}
+
+/// The events of a pack that a reader wants.
+#[derive(Clone, Debug)]
+pub struct Wanted {
+    pub times_us: RangeInclusive<i64>,
+    /// Whether one event of each run that names a user is enough.
+    pub is_roll_call: bool,
+}
+
+impl Wanted {
+    /// All events within inclusive bounds.
+    #[must_use]
+    pub fn within(from_us: Option<i64>, to_us: Option<i64>) -> Self {
+        Self {
+            times_us: from_us.unwrap_or(i64::MIN)..=to_us.unwrap_or(i64::MAX),
+            is_roll_call: false,
+        }
+    }
 }
 
 /// Decodes the runs of one pack.
@@ -109,13 +130,8 @@ impl Timelines {
         }
     }
 
-    /// Adds the events of a pack that are within these times.
-    pub fn add(
-        &mut self,
-        pack: &Pack<'_>,
-        kinds: Vec<Kind>,
-        times_us: RangeInclusive<i64>,
-    ) -> Result<()> {
+    /// Adds the wanted events of a pack.
+    pub fn add(&mut self, pack: &Pack<'_>, kinds: Vec<Kind>, wanted: &Wanted) -> Result<()> {
         if kinds.iter().all(|kind| kind.role == Role::Unwanted) {
             return Ok(());
         }
@@ -123,7 +139,9 @@ impl Timelines {
         for (mut head, events) in pack.runs() {
             let mut first_part = 0;
             match (head.who, &self.links) {
+                (Who::User, _) if wanted.is_roll_call => head.events = 1,
                 (Who::User, _) => {}
+                _ if wanted.is_roll_call => continue,
                 (Who::Device, Some(links)) => head.key = links.person(head.key),
                 (Who::Device, None) => first_part = PARTS,
                 (Who::Unknown, _) if !self.has_unknown => continue,
@@ -142,7 +160,7 @@ impl Timelines {
         self.origins.push(Origin {
             format,
             kinds,
-            times_us,
+            times_us: wanted.times_us.clone(),
         });
         self.parts.fit(0)
     }
@@ -180,22 +198,13 @@ impl Timelines {
         self.next_part += 1;
         let (mut all, mut order) = (Vec::new(), Vec::new());
         for (head, run) in chunks.iter().flat_map(|chunk| runs(&self.origins, chunk)) {
-            let mut bytes = [0; 16];
-            bytes[..4].copy_from_slice(&narrow(all.len()).to_le_bytes());
-            bytes[4..].copy_from_slice(&head.key.0);
-            order.push(u128::from_le_bytes(bytes));
+            order.push(head.key.number() << 32 | u128::from(narrow(all.len())));
             all.push(run);
         }
         order.sort_unstable();
         let held = chunks.iter().map(Vec::capacity).sum::<usize>() + 2 * size_of_val(&order[..]);
         self.parts.fit(held).map_err(failed)?;
-        let mut timeline = Timeline {
-            key: Key::default(),
-            who: Who::Unknown,
-            events: Vec::new(),
-            notes: Vec::new(),
-            hot: 0,
-        };
+        let mut timeline = Timeline::of(Key::default(), Who::Unknown, Vec::new());
         let mut entries_max = 0;
         for own in order.chunk_by(|one, next| one >> 32 == next >> 32) {
             let own = own
@@ -219,6 +228,19 @@ impl Timelines {
 }
 
 impl Timeline {
+    /// One without notes.
+    #[must_use]
+    pub fn of(key: Key, who: Who, events: Vec<Entry>) -> Self {
+        Self {
+            key,
+            who,
+            events,
+            notes: Vec::new(),
+            hot: 0,
+            earliest_us: i64::MIN,
+        }
+    }
+
     /// Puts the events in the order of time.
     pub fn sort(&mut self) {
         self.events.sort_unstable_by_key(Entry::place);

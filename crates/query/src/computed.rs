@@ -4,8 +4,10 @@
 //! answered for rows of any age.
 
 mod deferred;
+pub(crate) mod dimensions;
 pub(crate) mod missed;
 mod needs;
+pub(crate) mod numbered;
 pub(crate) mod packings;
 mod person_id;
 mod person_table;

@@ -35,6 +35,14 @@ impl Key {
         u64::from_le_bytes(std::array::from_fn(|at| self.0[at]))
     }
 
+    /// The order in which timelines are shown.
+    #[must_use]
+    pub fn number(self) -> u128 {
+        u128::from_le_bytes(std::array::from_fn(|at| {
+            self.0.get(at).copied().unwrap_or(0)
+        }))
+    }
+
     /// One of 256 equal parts of all keys.
     #[must_use]
     pub fn part(self) -> usize {

@@ -20,15 +20,14 @@ use super::writer::Writer;
 use crate::plans::Plan;
 
 const NAME: &str = "_pack";
-/// A writer that has more begins the next pack.
-const WRITER_BYTES_MAX: usize = 16 << 20;
 
 /// The events of one actor and kind that a pack has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Keep {
     All,
     First,
-    Last,
+    /// The last. The one text is a JSON object, and the key and value of each member are a kind.
+    LastMembers,
 }
 
 /// Takes the user, the anonymous id, the time, the shard, the position, and any texts.
@@ -111,11 +110,12 @@ impl Packs {
 
 impl Accumulator for Packs {
     fn update_batch(&mut self, columns: &[ArrayRef]) -> Result<()> {
-        self.writer.add(columns, self.placeholders.as_ref());
-        match self.writer.bytes() > WRITER_BYTES_MAX {
-            true => self.finish_pack(),
-            false => Ok(()),
+        let (placeholders, mut row) = (self.placeholders.clone(), 0);
+        while let Some(next) = (self.writer).add(columns, row, self.keep, placeholders.as_ref()) {
+            self.finish_pack()?;
+            row = next;
         }
+        Ok(())
     }
 
     fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {

@@ -1,16 +1,21 @@
 //! Collects rows and writes them as packs.
 
+use std::ops::Range;
+
 use arrow::array::{Array as _, ArrayRef, AsArray as _, StringArray};
 use arrow::datatypes::{Int32Type, Int64Type, TimestampMicrosecondType};
 use datafusion::common::{HashMap, Result, internal_datafusion_err};
 use watershed_schema::Placeholders;
 
 use super::aggregate::Keep;
-use super::{Event, Field, Format, Head, Key, NULL, PADDING, Pack, RUN_EVENTS_MAX, Who};
+use super::{Event, Field, Format, Head, Key, NULL, PADDING, Pack, RUN_EVENTS_MAX, Who, members};
 use crate::functions::arena::narrow;
 
 /// The arguments before the texts: the user, the anonymous id, the time, the shard and the position.
 const PLACE_COLUMNS: usize = 5;
+/// A writer that has more is full. It checks that after every few rows.
+const BYTES_MAX: usize = 16 << 20;
+const CHECKED_ROWS: usize = 64;
 
 #[derive(Debug, Default)]
 pub(super) struct Writer {
@@ -19,6 +24,11 @@ pub(super) struct Writer {
     /// By the hash of their texts.
     kinds: HashMap<Key, u32>,
     texts: Vec<(Vec<u8>, Vec<u8>)>,
+    /// The memory of the last texts that were hashed.
+    joined: Vec<u8>,
+    /// By the hash of an object, the place of its kinds in `members`.
+    objects: HashMap<Key, Range<usize>>,
+    members: Vec<u32>,
     /// Each with the number of its actor.
     events: Vec<(u32, Event)>,
 }
@@ -32,22 +42,36 @@ impl Writer {
         let texts = (self.texts.iter()).map(|(lengths, all)| lengths.capacity() + all.capacity());
         self.numbers.allocation_size()
             + self.kinds.allocation_size()
+            + self.objects.allocation_size()
+            + self.members.capacity() * size_of::<u32>()
             + self.actors.capacity() * size_of::<(Key, Who)>()
             + self.events.capacity() * size_of::<(u32, Event)>()
             + texts.sum::<usize>()
     }
 
-    /// Without placeholders, every id counts.
-    pub(super) fn add(&mut self, columns: &[ArrayRef], placeholders: Option<&Placeholders>) {
+    /// Adds the rows from `first` on, and returns the next if it is full. Without placeholders, every id counts.
+    pub(super) fn add(
+        &mut self,
+        columns: &[ArrayRef],
+        first: usize,
+        keep: Keep,
+        placeholders: Option<&Placeholders>,
+    ) -> Option<usize> {
         let [users, devices] = [0, 1].map(|at| columns[at].as_string::<i32>());
         let times = columns[2].as_primitive::<TimestampMicrosecondType>();
         let shards = columns[3].as_primitive::<Int32Type>();
         let seqs = columns[4].as_primitive::<Int64Type>();
         let texts = columns[PLACE_COLUMNS..].iter().map(|all| all.as_string());
-        let (texts, mut joined) = (Vec::from_iter(texts), Vec::new());
-        self.texts.resize_with(texts.len(), Default::default);
+        let (texts, has_members) = (Vec::from_iter(texts), keep == Keep::LastMembers);
+        (self.texts).resize_with(texts.len() + usize::from(has_members), Default::default);
         let is_real = |id: &&str| placeholders.is_none_or(|all| !all.contains(id));
-        for row in (0..times.len()).filter(|row| times.is_valid(*row)) {
+        for row in first..times.len() {
+            if row % CHECKED_ROWS == 0 && self.bytes() > BYTES_MAX {
+                return Some(row);
+            }
+            if times.is_null(row) {
+                continue;
+            }
             let user = text(users, row).filter(is_real).map(|id| (id, Who::User));
             let device = || Some((text(devices, row).filter(is_real)?, Who::Device));
             let actor = (user.or_else(device)).map(|(id, who)| (Key::of(id), who));
@@ -68,27 +92,47 @@ impl Writer {
                 } else {
                     0
                 },
-                kind: self.kind(&texts, row, &mut joined),
+                kind: 0,
             };
-            self.events.push((number, event));
+            if has_members {
+                let own = self.members_of(text(texts[0], row).unwrap_or_default());
+                let kinds = self.members[own].iter();
+                (self.events).extend(kinds.map(|&kind| (number, Event { kind, ..event })));
+            } else {
+                let kind = self.kind(texts.iter().map(|column| text(column, row)));
+                self.events.push((number, Event { kind, ..event }));
+            }
         }
+        None
     }
 
-    fn kind(&mut self, texts: &[&StringArray], row: usize, joined: &mut Vec<u8>) -> u32 {
-        let write = |column, lengths: &mut Vec<u8>| {
-            let own = text(column, row);
+    fn members_of(&mut self, json: &str) -> Range<usize> {
+        let (hash, start) = (Key::of(json), self.members.len());
+        if let Some(known) = self.objects.get(&hash) {
+            return known.clone();
+        }
+        for (key, value) in members(json) {
+            let kind = self.kind([Some(&*key), Some(value.get())].into_iter());
+            self.members.push(kind);
+        }
+        self.objects.insert(hash, start..self.members.len());
+        start..self.members.len()
+    }
+
+    fn kind<'a>(&mut self, texts: impl Iterator<Item = Option<&'a str>> + Clone) -> u32 {
+        let write = |own: Option<&'a str>, lengths: &mut Vec<u8>| {
             lengths.extend_from_slice(&own.map_or(NULL, |own| narrow(own.len())).to_le_bytes());
             own.unwrap_or_default().as_bytes()
         };
-        joined.clear();
-        for column in texts {
-            let bytes = write(column, joined);
-            joined.extend_from_slice(bytes);
+        self.joined.clear();
+        for own in texts.clone() {
+            let bytes = write(own, &mut self.joined);
+            self.joined.extend_from_slice(bytes);
         }
-        let next = narrow(self.kinds.len());
-        *self.kinds.entry(Key::of_bytes(joined)).or_insert_with(|| {
-            for (column, (lengths, all)) in texts.iter().zip(&mut self.texts) {
-                all.extend_from_slice(write(column, lengths));
+        let (hash, next) = (Key::of_bytes(&self.joined), narrow(self.kinds.len()));
+        *self.kinds.entry(hash).or_insert_with(|| {
+            for (own, (lengths, all)) in texts.zip(&mut self.texts) {
+                all.extend_from_slice(write(own, lengths));
             }
             next
         })
@@ -102,7 +146,7 @@ impl Writer {
             Keep::First => {
                 events.sort_unstable_by_key(|(actor, one)| (*actor, one.kind, time(one)));
             }
-            Keep::Last => events.sort_unstable_by_key(|(actor, one)| {
+            Keep::LastMembers => events.sort_unstable_by_key(|(actor, one)| {
                 (*actor, one.kind, std::cmp::Reverse(time(one)))
             }),
         }
@@ -220,7 +264,10 @@ mod tests {
             ];
             let (mut writer, mut state) = (Writer::default(), Vec::new());
             let placeholders = Placeholders::default();
-            writer.add(&columns, Some(&placeholders));
+            assert_eq!(
+                writer.add(&columns, 0, Keep::All, Some(&placeholders)),
+                None
+            );
             writer.finish(Keep::All, &mut state).unwrap();
 
             let mut expected = Vec::from_iter(rows.iter().map(|(ids, at_us, shard, seq)| {

@@ -1,12 +1,11 @@
 //! The latest value of each key of JSON objects, as an aggregate and for the notes of a timeline.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 use arrow::array::{ArrayRef, AsArray as _};
 use arrow::datatypes::{DataType, Field, FieldRef, Int64Type, TimestampMicrosecondType};
-use datafusion::common::{DataFusionError, HashMap, Result, ScalarValue};
+use datafusion::common::{DataFusionError, Result, ScalarValue};
 use datafusion::logical_expr::function::{AccumulatorArgs, StateFieldsArgs};
 use datafusion::logical_expr::{
     Accumulator, AggregateUDF, AggregateUDFImpl, Signature, Volatility,
@@ -14,7 +13,7 @@ use datafusion::logical_expr::{
 use serde_json::value::RawValue;
 
 use crate::functions::arena::Texts;
-use crate::packs::Key;
+use crate::packs::members;
 
 /// The memory of one trait besides its key and value.
 const TRAIT_BYTES: usize = 96;
@@ -96,59 +95,73 @@ struct Traits {
     bytes: usize,
 }
 
-/// The objects of one query, reduced to its keys and numbered. Most persons share theirs with others.
-#[derive(Debug)]
+/// The traits that one query reads, with a number for each key and for each pair of a key and a value.
+#[derive(Debug, Default)]
 pub struct TraitTexts {
-    keys: Arc<Keys>,
-    /// By the hash of the object as it was sent.
-    numbers: HashMap<Key, u32>,
-    texts: Texts,
+    wanted: Keys,
+    keys: Texts,
+    /// As in a JSON object.
+    pairs: Texts,
+    /// The memory of the last results.
+    text: Vec<u8>,
+    sent: Vec<Sent>,
+}
+
+/// A trait of one call.
+#[derive(Clone, Copy, Debug)]
+pub struct Sent {
+    pub key: u32,
+    pub pair: u32,
+    pub order: Order,
 }
 
 impl TraitTexts {
     #[must_use]
-    pub fn new(keys: Keys) -> Self {
+    pub fn new(wanted: Keys) -> Self {
         Self {
-            keys: Arc::new(keys),
-            numbers: HashMap::default(),
-            texts: Texts::default(),
+            wanted,
+            ..Self::default()
         }
     }
 
-    /// The number of an object; 0 if it has none of the keys.
-    pub fn add(&mut self, json: &str) -> Result<u32> {
-        let key = Key::of(json);
-        if let Some(number) = self.numbers.get(&key) {
-            return Ok(*number);
+    /// The numbers of the key and of the pair, if the query reads that key.
+    pub fn add(&mut self, key: &str, value: &str) -> Result<Option<(u32, u32)>> {
+        if !self.wanted.has(key) {
+            return Ok(None);
         }
-        let mut traits = Traits::new(&self.keys);
-        traits.add(json, (0, 0));
-        let number = traits.json()?.map_or(0, |json| self.texts.add(&json));
-        self.numbers.insert(key, number);
-        Ok(number)
+        self.text.clear();
+        serde_json::to_writer(&mut self.text, key).map_err(failed)?;
+        self.text.push(b':');
+        self.text.extend_from_slice(value.as_bytes());
+        let pair = self.pairs.add(&String::from_utf8_lossy(&self.text));
+        Ok(Some((self.keys.add(key), pair)))
     }
 
-    /// The number of the latest values of some objects, given their numbers, times and positions.
-    pub fn latest(&mut self, objects: impl Iterator<Item = (u32, Order)> + Clone) -> Result<u32> {
-        let first = objects.clone().next().map_or(0, |(number, _)| number);
-        if objects.clone().all(|(number, _)| number == first) {
-            return Ok(first);
-        }
-        let mut traits = Traits::new(&self.keys);
-        for (number, order) in objects {
-            traits.add(self.text(number).unwrap_or_default(), order);
-        }
-        Ok(traits.json()?.map_or(0, |json| self.texts.add(&json)))
+    /// Sets `pairs` to the latest of each key, in the order of the keys.
+    pub fn latest(&mut self, sent: impl Iterator<Item = Sent>, pairs: &mut Vec<u32>) {
+        let all = &mut self.sent;
+        all.clear();
+        all.extend(sent);
+        all.sort_unstable_by(|one, other| {
+            ((other.key, other.order).cmp(&(one.key, one.order)))
+                .then_with(|| self.pairs.text(other.pair).cmp(&self.pairs.text(one.pair)))
+        });
+        all.dedup_by_key(|one| one.key);
+        all.sort_unstable_by_key(|one| self.keys.text(one.key));
+        pairs.clear();
+        pairs.extend(all.iter().map(|one| one.pair));
     }
 
+    /// The object of these pairs, if there are any.
     #[must_use]
-    pub fn text(&self, number: u32) -> Option<&str> {
-        self.texts.text(number)
+    pub fn json(&self, pairs: &[u32]) -> Option<String> {
+        let texts = Vec::from_iter(pairs.iter().filter_map(|pair| self.pairs.text(*pair)));
+        (!texts.is_empty()).then(|| ["{", &texts.join(","), "}"].concat())
     }
 
     #[must_use]
     pub fn bytes(&self) -> usize {
-        self.numbers.allocation_size() + self.texts.size()
+        self.keys.size() + self.pairs.size() + self.sent.capacity() * size_of::<Sent>()
     }
 }
 
@@ -162,10 +175,7 @@ impl Traits {
     }
 
     fn add(&mut self, json: &str, order: Order) {
-        // Traits that are not an object have no keys.
-        let object: BTreeMap<Cow<'_, str>, &RawValue> =
-            serde_json::from_str(json).unwrap_or_default();
-        for (key, value) in object {
+        for (key, value) in members(json) {
             if self.keys.has(&key) {
                 self.take(&key, order, value);
             }

@@ -102,15 +102,8 @@ impl Predicates {
                 };
                 self.not_null.extend(name.and_then(Column::from_name));
             }
-            Expr::InList(InList {
-                expr,
-                list,
-                negated: false,
-            }) => {
-                if let (Some(name), Some(values)) = (
-                    column(expr),
-                    list.iter().map(text).collect::<Option<Vec<_>>>(),
-                ) {
+            Expr::InList(_) => {
+                if let Some((name, values)) = one_of(filter) {
                     self.any_of(name, &values);
                 }
             }
@@ -182,8 +175,16 @@ impl Predicates {
     }
 }
 
-/// `a = 'x' OR a = 'y' OR …`, which is what the planner makes of a short `a IN (…)`.
-fn one_of(expr: &Expr) -> Option<(&str, Vec<&str>)> {
+/// The column and the texts of `a IN (…)`, or of `a = 'x' OR …`, which is what the planner makes of a short one.
+pub fn one_of(expr: &Expr) -> Option<(&str, Vec<&str>)> {
+    if let Expr::InList(InList {
+        expr,
+        list,
+        negated: false,
+    }) = expr
+    {
+        return column(expr).zip(list.iter().map(text).collect());
+    }
     let Expr::BinaryExpr(BinaryExpr { left, op, right }) = expr else {
         return None;
     };

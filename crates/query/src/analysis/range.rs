@@ -3,11 +3,11 @@
 use chrono::{DateTime, NaiveDate, SecondsFormat};
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::Expr;
-use datafusion::prelude::col;
+use watershed_schema::sql;
 use watershed_schema::sql::Sql;
-use watershed_schema::{Column, sql};
 
 use crate::QueryError;
+use crate::computed::packings::between;
 use crate::functions::calendar::{Calendar, Grain};
 use crate::functions::duration;
 use crate::functions::zone::Zone;
@@ -75,10 +75,7 @@ impl Range {
     }
 
     pub fn condition(&self) -> Option<Expr> {
-        let at = || col(Column::Timestamp.name());
-        let from = self.from_us.map(|from| at().gt_eq(literal(from)));
-        let to = self.to_us.map(|to| at().lt_eq(literal(to)));
-        from.into_iter().chain(to).reduce(Expr::and)
+        between(self.from_us, self.to_us)
     }
 }
 

@@ -3,14 +3,12 @@
 
 mod inputs;
 mod of_person;
+mod periods;
 
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType, Field, Schema};
-use datafusion::common::{DFSchema, Result};
-use datafusion::logical_expr::{EmptyRelation, Expr, LogicalPlan, Projection, bitwise_or, when};
-use datafusion::optimizer::OptimizerRule as _;
-use datafusion::optimizer::simplify_expressions::SimplifyExpressions;
+use datafusion::common::Result;
+use datafusion::logical_expr::{Expr, bitwise_or, when};
 use datafusion::prelude::lit;
 use futures::future::BoxFuture;
 use watershed_schema::{TenantId, proto};
@@ -20,10 +18,10 @@ use super::field::Actor;
 use super::range::Range;
 use super::source::Source;
 use super::{Attempts, Needs, STEPS_MAX, Texts, Timeline};
-use crate::computed::reading::{ALL_TIME, Actors, Compiled, Input, Meaning, Reading};
-use crate::runtime::Scope;
+use crate::computed::reading::{ALL_TIME, Actors, Input, Meaning, Reading};
 use crate::{Engine, QueryError, plans};
 use of_person::OfPerson;
+use periods::Open;
 
 /// Some events, and the condition under which they have the bit of this step.
 #[derive(Clone, Debug)]
@@ -69,6 +67,8 @@ pub struct Selection {
     pub has_unknown: bool,
     /// Whether the events of a timeline are in the order of time.
     pub is_ordered: bool,
+    /// If it is set, an actor may have several timelines, with longer pauses between them.
+    pub pause_us: Option<i64>,
 }
 
 impl Selection {
@@ -86,6 +86,7 @@ impl Selection {
             has_earlier: false,
             has_unknown: false,
             is_ordered: true,
+            pause_us: None,
         }
     }
 }
@@ -147,66 +148,47 @@ impl Source {
         let of = |error| QueryError::of(error, self.memory_bytes);
         let first = selection.steps[0].whole();
         let mut of_person = OfPerson::take_from(&mut selection, self).map_err(of)?;
-        let mut inputs = Vec::new();
-        for part in selection.earlier(first).iter().chain([&selection]) {
-            inputs.extend(Box::pin(inputs::of(part, self)).await.map_err(of)?);
-        }
-        if of_person.is_some() {
-            inputs.push(Input {
-                packing: self.packings.traits().map_err(of)?,
-                meaning: Meaning::Traits,
-                times_us: ALL_TIME,
-            });
-        }
         let actors = Actors {
             are_persons: selection.actor.is_person(),
             has_unknown: selection.has_unknown,
             traits: self.needs.person_keys.clone(),
         };
         let pool = Arc::clone(&self.session.runtime_env().memory_pool);
-        let mut reading = Box::pin(Reading::of(&self.packings, inputs, actors, &pool)).await?;
-        let (mut counts, mut held) = ([0, 0], 0);
-        while reading.next(&mut |actor, texts| {
-            if let Some(of_person) = of_person.as_mut().filter(|_| !actor.events.is_empty()) {
-                of_person.apply(actor, texts)?;
+        let mut reading = Box::pin(Reading::new(&self.packings, actors, &pool)).await?;
+        let (mut counts, mut open) = ([0, 0], Open::new(&selection, &pool));
+        for period in Box::pin(periods::of(&selection, self, &reading)).await? {
+            selection.range = period;
+            let mut inputs = Vec::new();
+            for part in selection.earlier(&first).iter().chain([&selection]) {
+                inputs.extend(Box::pin(inputs::of(part, self)).await.map_err(of)?);
             }
-            if !actor.events.is_empty() {
-                if selection.is_ordered {
-                    actor.sort();
+            if of_person.is_some() {
+                inputs.push(Input {
+                    packing: self.packings.traits().map_err(of)?,
+                    meaning: Meaning::Traits,
+                    wanted: ALL_TIME,
+                });
+            }
+            Box::pin(reading.read(&self.packings, inputs)).await?;
+            open.begin(period);
+            while reading.next(&mut |actor, texts| {
+                if let Some(of_person) = of_person.as_mut().filter(|_| !actor.events.is_empty()) {
+                    of_person.apply(actor, texts)?;
                 }
-                counts = [counts[0] + actor.events.len() as u64, counts[1] + actor.hot];
-                held = take(actor)?;
+                if !actor.events.is_empty() {
+                    if selection.is_ordered {
+                        actor.sort();
+                    }
+                    counts = [counts[0] + actor.events.len() as u64, counts[1] + actor.hot];
+                    open.show(actor, take)?;
+                }
+                Ok(open.taken_bytes)
+            })? {
+                tokio::task::yield_now().await;
             }
-            Ok(held)
-        })? {
-            tokio::task::yield_now().await;
+            open.end(take)?;
         }
         Ok((reading.texts.labels, counts))
-    }
-
-    /// Compiles expressions over columns of text, with the semantics that they have in a scan.
-    fn compiled(&self, columns: &[&str], values: Vec<Expr>) -> Result<Compiled> {
-        let fields = columns
-            .iter()
-            .map(|name| Field::new(*name, DataType::Utf8, true));
-        let schema = Arc::new(Schema::new(Vec::from_iter(fields)));
-        let named = Arc::new(DFSchema::try_from(Arc::clone(&schema))?);
-        let rows = LogicalPlan::EmptyRelation(EmptyRelation {
-            produce_one_row: false,
-            schema: Arc::clone(&named),
-        });
-        let values = (values.into_iter().zip(0..)).map(|(one, at)| one.alias(format!("_{at}")));
-        let plan = LogicalPlan::Projection(Projection::try_new(values.collect(), Arc::new(rows))?);
-        let state = self.session.state();
-        let plan = (state.analyzer()).execute_and_check(plan, state.config_options(), |_, _| {})?;
-        let plan =
-            Scope::current().while_folding(|| SimplifyExpressions::new().rewrite(plan, &state))?;
-        let values = plan.data.expressions().into_iter();
-        let values = values.map(|one| state.create_physical_expr(one, &named));
-        Ok(Compiled {
-            schema,
-            values: values.collect::<Result<_>>()?,
-        })
     }
 }
 
@@ -216,9 +198,4 @@ fn bits(conditions: impl Iterator<Item = Expr>) -> Result<Expr> {
         |(condition, at): (Expr, usize)| when(condition, lit(1_i64 << at)).otherwise(lit(0_i64));
     let bits = conditions.zip(0..STEPS_MAX).map(bit);
     Ok(plans::balanced(bits.collect::<Result<_>>()?, &bitwise_or))
-}
-
-/// Whether an expression is a function of these columns.
-fn names_only(expr: &Expr, columns: &[&str]) -> bool {
-    !expr.is_volatile() && (expr.column_refs().iter()).all(|one| columns.contains(&one.name()))
 }

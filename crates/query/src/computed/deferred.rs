@@ -288,7 +288,7 @@ fn scans(plan: &LogicalPlan) -> Option<Vec<(TableScan, Events)>> {
     (visited.is_ok() && !has_view && scans.len() <= SCANS_MAX).then_some(scans)
 }
 
-/// False if it only tests whether events have a person, which needs no links.
+/// False if the optimizer has left no use of the links.
 fn names_persons(plan: &LogicalPlan) -> bool {
     let is_person =
         |part: &Expr| Ok(matches!(part, Expr::ScalarFunction(call) if call.name() == "person_of"));
@@ -307,9 +307,7 @@ fn names_persons(plan: &LogicalPlan) -> bool {
 fn is_known(condition: &Expr) -> bool {
     let is_open = |part: &Expr| {
         Ok(match part {
-            Expr::ScalarFunction(call) if ["person_of", "has_person"].contains(&call.name()) => {
-                true
-            }
+            Expr::ScalarFunction(call) if call.name() == "person_of" => true,
             Expr::ScalarSubquery(_) | Expr::InSubquery(_) | Expr::Exists(_) => true,
             _ => part.is_volatile_node(),
         })

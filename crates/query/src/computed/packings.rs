@@ -11,6 +11,7 @@ use datafusion::logical_expr::{Expr, cast};
 use datafusion::physical_plan::union::UnionExec;
 use datafusion::prelude::{DataFrame, SessionContext, col, lit};
 use futures::TryStreamExt as _;
+use watershed_lake::FileToRead;
 use watershed_schema::arrow::UTC;
 use watershed_schema::{Column, TenantId};
 
@@ -54,9 +55,30 @@ pub(crate) fn no_text() -> Expr {
     lit(ScalarValue::Utf8(None))
 }
 
+/// The condition for the events within inclusive bounds, if there is one.
+pub(crate) fn between(from_us: Option<i64>, to_us: Option<i64>) -> Option<Expr> {
+    let time = |at_us| {
+        lit(ScalarValue::TimestampMicrosecond(
+            Some(at_us),
+            Some(UTC.into()),
+        ))
+    };
+    let from = from_us.map(|from_us| column(Column::Timestamp).gt_eq(time(from_us)));
+    let to = to_us.map(|to_us| column(Column::Timestamp).lt_eq(time(to_us)));
+    from.into_iter().chain(to).reduce(Expr::and)
+}
+
 /// The condition for the events that may have a person.
 pub(crate) fn has_id() -> Expr {
     (column(Column::ActorId).is_not_null()).or(column(Column::AnonymousId).is_not_null())
+}
+
+/// The first time and the rows of each file, in order.
+pub(crate) fn starts(files: &[FileToRead]) -> Vec<(i64, u64)> {
+    let start = |file: &FileToRead| Some((file.statistics.times_us()?.0, file.rows));
+    let mut all = Vec::from_iter(files.iter().filter_map(start));
+    all.sort_unstable();
+    all
 }
 
 impl Packings {
@@ -115,7 +137,7 @@ impl Packings {
     }
 
     /// The names of the other events. They tell whether a step can match any of those.
-    pub(crate) fn other_names(&self, range: Option<Expr>) -> Result<DataFrame> {
+    pub(super) fn other_names(&self, range: Option<Expr>) -> Result<DataFrame> {
         let condition = range.into_iter().fold(!has_product_type(), Expr::and);
         (self.scan.clone().filter(condition)?).aggregate(vec![col(NAME)], vec![count(lit(1_i64))])
     }
@@ -140,11 +162,11 @@ impl Packings {
         )
     }
 
-    /// For each id and object of traits, the last `identify` call.
+    /// For each id, trait and value, the last `identify` call.
     pub(crate) fn traits(&self) -> Result<Packing> {
         let texts = vec![column(Column::Traits)];
         let mut packing = self.rows(&self.all_time, is_call("identify"), None, texts)?;
-        packing.packer.keep = Keep::Last;
+        packing.packer.keep = Keep::LastMembers;
         Ok(packing)
     }
 
@@ -156,22 +178,26 @@ impl Packings {
         Ok(packing)
     }
 
-    /// The start of the newest product events whose packs fit a share of the cache; `None` without any.
-    async fn prepared_from_us(&self, shares: u64) -> Result<Option<i64>, QueryError> {
+    /// The files that may have product events within the times of these predicates.
+    pub(crate) async fn product_files(
+        &self,
+        times: Predicates,
+    ) -> Result<(Events, Vec<FileToRead>), QueryError> {
         let predicates = Predicates {
             event_types: PRODUCT_TYPES.into(),
-            ..Predicates::default()
+            ..times
         };
         let mut selected = self.events.select(&predicates).await?;
-        let capacity = selected
-            .tables()
-            .first()
-            .map_or(0, |table| table.states().capacity_bytes());
-        let files = selected.take_files().into_iter();
-        let mut files = Vec::from_iter(
-            files.filter_map(|(_, file)| Some((file.statistics.times_us()?.0, file.rows))),
-        );
-        files.sort_unstable();
+        let files = selected.take_files().into_iter().map(|(_, file)| file);
+        Ok((selected, files.collect()))
+    }
+
+    /// The start of the newest product events whose packs fit a share of the cache; `None` without any.
+    async fn prepared_from_us(&self, shares: u64) -> Result<Option<i64>, QueryError> {
+        let (selected, files) = self.product_files(Predicates::default()).await?;
+        let capacity =
+            (selected.tables().first()).map_or(0, |table| table.states().capacity_bytes());
+        let mut files = starts(&files);
         let (mut left, mut from_us) = (capacity / shares / EVENT_BYTES, None);
         while let Some((first_us, rows)) = files.pop()
             && let Some(rest) = left.checked_sub(rows)
@@ -194,11 +220,8 @@ impl Packings {
         let Some(from_us) = all.prepared_from_us(2 * tenants as u64).await? else {
             return Ok(());
         };
-        let time = ScalarValue::TimestampMicrosecond(Some(from_us), Some(UTC.into()));
-        all.scan = all
-            .scan
-            .filter(column(Column::Timestamp).gt_eq(lit(time)))
-            .map_err(of)?;
+        let recent = between(Some(from_us), None).unwrap_or(lit(true));
+        all.scan = all.scan.filter(recent).map_err(of)?;
         all.all_time = all.scan.clone();
         let names = Executable::of(all.other_names(None).map_err(of)?).await;
         let mut result = engine

@@ -12,7 +12,7 @@ use datafusion::catalog::streaming::StreamingTable;
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::{DataFusionError, Result};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::logical_expr::{Expr, TableType};
+use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::PartitionStream;
 use futures::{TryStreamExt as _, stream};
@@ -29,11 +29,13 @@ use crate::persons::Keys;
 use crate::plans::Plan;
 use crate::runtime::Scope;
 use crate::scan::events::Events;
-use crate::timelines::Timeline;
+use crate::timelines::{Timeline, Wanted};
 use crate::{Engine, Progress, QueryError};
 
 const TRAITS: &str = "traits";
 const DEVICES: &str = "anonymous_ids";
+const IS_USER: &str = "is_identified";
+const FIGURES: [&str; 3] = ["first_seen", "last_seen", "events"];
 
 #[derive(Clone, Debug)]
 pub(super) struct PersonTable {
@@ -42,6 +44,8 @@ pub(super) struct PersonTable {
     schema: SchemaRef,
     /// If it is set, the table has only the persons with such traits.
     keys: Option<Keys>,
+    /// Whether the statement wants only users.
+    is_of_users: bool,
 }
 
 impl PersonTable {
@@ -49,7 +53,7 @@ impl PersonTable {
     pub(super) fn of_all(engine: &Engine, events: Events) -> Self {
         let fields = [
             Field::new(PERSON_ID, DataType::Utf8, true),
-            Field::new("is_identified", DataType::Boolean, true),
+            Field::new(IS_USER, DataType::Boolean, true),
             Field::new(TRAITS, DataType::Utf8, true),
             Field::new(DEVICES, DataType::new_list(DataType::Utf8, true), true),
             Field::new("first_seen", data_type(Kind::Time), true),
@@ -73,6 +77,7 @@ impl PersonTable {
             events,
             schema: Arc::new(Schema::new(fields)),
             keys,
+            is_of_users: false,
         }
     }
 
@@ -98,10 +103,14 @@ impl PersonTable {
         if self.has(PERSON_ID) || self.has(DEVICES) {
             inputs.push((all.ids()?, Meaning::Ids));
         }
+        let needs_events = !self.is_of_users || FIGURES.iter().any(|name| self.has(name));
         let input = |(packing, meaning)| Input {
             packing,
+            wanted: Wanted {
+                is_roll_call: !needs_events && matches!(meaning, Meaning::Counted),
+                ..ALL_TIME
+            },
             meaning,
-            times_us: ALL_TIME,
         };
         Ok(inputs.into_iter().map(input).collect())
     }
@@ -113,13 +122,20 @@ impl PersonTable {
             has_unknown: false,
             traits: self.keys.clone().unwrap_or(Keys::All),
         };
-        let reading = Reading::of(&all, self.inputs(&all)?, actors, context.memory_pool());
-        Box::pin(reading).await.map_err(passed_on)
+        let reading = Box::pin(Reading::new(&all, actors, context.memory_pool())).await;
+        let mut reading = reading.map_err(passed_on)?;
+        let read = Box::pin(reading.read(&all, self.inputs(&all)?)).await;
+        read.map(|()| reading).map_err(passed_on)
     }
 
     fn next(&self, reading: &mut Reading) -> Result<Option<RecordBatch>> {
         let mut rows = Rows::default();
-        let has_more = reading.next(&mut |person, texts| rows.add(person, texts).map(|()| 0));
+        let has_more = reading.next(&mut |person, texts| {
+            if person.who == Who::User || !self.is_of_users {
+                rows.add(person, texts);
+            }
+            Ok(0)
+        });
         let options = RecordBatchOptions::new().with_row_count(Some(rows.count));
         let columns = self.schema.fields().iter().map(|field| rows.finish(field));
         let batch = RecordBatch::try_new_with_options(
@@ -132,7 +148,7 @@ impl PersonTable {
 }
 
 /// The errors after which a query starts again keep their kind.
-fn passed_on(error: QueryError) -> DataFusionError {
+pub(super) fn passed_on(error: QueryError) -> DataFusionError {
     match error {
         QueryError::Memory { message, .. } => DataFusionError::ResourcesExhausted(message),
         QueryError::Hot(cause) => DataFusionError::External(Box::new(cause)),
@@ -146,6 +162,8 @@ fn passed_on(error: QueryError) -> DataFusionError {
 #[derive(Default)]
 struct Rows {
     count: usize,
+    /// The traits of the last person.
+    pairs: Vec<u32>,
     keys: BinaryBuilder,
     ids: StringBuilder,
     are_users: BooleanBuilder,
@@ -157,11 +175,9 @@ struct Rows {
 }
 
 impl Rows {
-    fn add(&mut self, person: &Timeline, texts: &mut Numbered) -> Result<(), QueryError> {
-        let (traits, times) = (
-            texts.traits_of(person)?,
-            person.events.iter().map(|one| one.at_us),
-        );
+    fn add(&mut self, person: &Timeline, texts: &mut Numbered) {
+        texts.traits_of(person, &mut self.pairs);
+        let times = person.events.iter().map(|one| one.at_us);
         let ids = person.notes.iter().filter(|note| note.steps == IDS);
         let mut devices = Vec::from_iter(ids.clone().map(|note| note.mark).filter(|id| *id != 0));
         devices.sort_unstable();
@@ -173,12 +189,11 @@ impl Rows {
         self.keys.append_value(person.key.0);
         self.ids.append_option(id.and_then(text));
         self.are_users.append_value(person.who == Who::User);
-        self.traits.append_option(texts.traits.text(traits));
+        self.traits.append_option(texts.traits.json(&self.pairs));
         (self.devices).append_option((!devices.is_empty()).then(|| devices.into_iter().map(text)));
         self.first.append_option(times.clone().min());
         self.last.append_option(times.max());
         self.events.append_value(person.events.len() as i64);
-        Ok(())
     }
 
     fn finish(&mut self, field: &Field) -> ArrayRef {
@@ -188,7 +203,7 @@ impl Rows {
         match field.name().as_str() {
             KEY => Arc::new(self.keys.finish()),
             PERSON_ID => Arc::new(self.ids.finish()),
-            "is_identified" => Arc::new(self.are_users.finish()),
+            IS_USER => Arc::new(self.are_users.finish()),
             TRAITS | VALUE => Arc::new(self.traits.finish()),
             DEVICES => Arc::new(self.devices.finish()),
             "first_seen" => Arc::new(times(&mut self.first)),
@@ -227,14 +242,23 @@ impl TableProvider for PersonTable {
         TableType::View
     }
 
+    fn supports_filters_pushdown(
+        &self,
+        filters: &[&Expr],
+    ) -> Result<Vec<TableProviderFilterPushDown>> {
+        Ok(vec![TableProviderFilterPushDown::Inexact; filters.len()])
+    }
+
     async fn scan(
         &self,
         state: &dyn Session,
         projection: Option<&Vec<usize>>,
-        _: &[Expr],
+        filters: &[Expr],
         _: Option<usize>,
     ) -> Result<Plan> {
         let mut table = self.clone();
+        let mut columns = filters.iter().filter_map(Expr::try_as_col);
+        table.is_of_users = columns.any(|column| column.name() == IS_USER);
         if let Some(wanted) = projection {
             table.schema = Arc::new(self.schema.project(wanted)?);
         }

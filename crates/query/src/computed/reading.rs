@@ -1,6 +1,5 @@
 //! Reads packs into timelines, and gives each anonymous id to its person.
 
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use arrow::array::{Array as _, ArrayRef, AsArray as _, RecordBatch};
@@ -16,13 +15,16 @@ use super::packings::{Packing, Packings};
 use super::read_links;
 use crate::QueryError;
 use crate::functions::arena::Texts;
-use crate::persons::{Keys, Links, TraitTexts};
-use crate::timelines::{Kind, PARTS, Role, Timeline, Timelines};
+use crate::persons::{Keys, Links, Sent, TraitTexts};
+use crate::timelines::{Kind, PARTS, Role, Timeline, Timelines, Wanted};
 
 /// The `steps` of a note with traits, and of one with ids.
 const TRAITS: u32 = 1;
 pub(super) const IDS: u32 = 2;
-pub(crate) const ALL_TIME: RangeInclusive<i64> = i64::MIN..=i64::MAX;
+pub(crate) const ALL_TIME: Wanted = Wanted {
+    times_us: i64::MIN..=i64::MAX,
+    is_roll_call: false,
+};
 /// Links that do not fit their cache take at most this fraction of the query's memory at a time.
 const LINK_SHARE: usize = 4;
 
@@ -48,6 +50,7 @@ pub(crate) enum Meaning {
     Events(Option<Compiled>),
     /// All events are wanted, and nothing else.
     Counted,
+    /// A note's label is the number of a trait with its value, and its mark that of the key.
     Traits,
     /// A note's label is the user, and its mark the anonymous id.
     Ids,
@@ -56,7 +59,7 @@ pub(crate) enum Meaning {
 pub(crate) struct Input {
     pub(crate) packing: Packing,
     pub(crate) meaning: Meaning,
-    pub(crate) times_us: RangeInclusive<i64>,
+    pub(crate) wanted: Wanted,
 }
 
 /// The texts that entries have by their numbers.
@@ -69,6 +72,10 @@ pub(crate) struct Reading {
     timelines: Timelines,
     pub(crate) texts: Numbered,
     memory: MemoryReservation,
+    pool: Arc<dyn MemoryPool>,
+    /// None if they exceed their cache.
+    links: Option<Arc<Links>>,
+    has_unknown: bool,
 }
 
 /// The timelines that a reading has.
@@ -83,12 +90,15 @@ fn failed(error: datafusion::error::DataFusionError) -> QueryError {
 }
 
 impl Numbered {
-    /// The number of a person's traits.
-    pub(crate) fn traits_of(&mut self, person: &Timeline) -> Result<u32, QueryError> {
+    /// Sets `pairs` to the numbers of a person's traits.
+    pub(crate) fn traits_of(&mut self, person: &Timeline, pairs: &mut Vec<u32>) {
         let notes = person.notes.iter().filter(|note| note.steps == TRAITS);
-        (self.traits)
-            .latest(notes.map(|note| (note.label, (note.at_us, note.seq))))
-            .map_err(failed)
+        let sent = notes.map(|note| Sent {
+            key: note.mark,
+            pair: note.label,
+            order: (note.at_us, note.seq),
+        });
+        self.traits.latest(sent, pairs);
     }
 
     fn kinds(
@@ -101,10 +111,11 @@ impl Numbered {
         match meaning {
             Meaning::Counted => kinds.iter_mut().for_each(|kind| kind.role = Role::Lake),
             Meaning::Traits => {
-                for (kind, json) in kinds.iter_mut().zip(columns[0].as_string::<i32>()) {
-                    let label = json.map_or(Ok(0), |json| self.traits.add(json))?;
-                    if label != 0 {
-                        (kind.role, kind.steps, kind.label) = (Role::Note, TRAITS, label);
+                let [keys, values] = [0, 1].map(|at| columns[at].as_string::<i32>());
+                for (row, kind) in kinds.iter_mut().enumerate() {
+                    if let Some(numbers) = self.traits.add(keys.value(row), values.value(row))? {
+                        (kind.mark, kind.label) = numbers;
+                        (kind.role, kind.steps) = (Role::Note, TRAITS);
                     }
                 }
             }
@@ -147,9 +158,9 @@ impl Numbered {
 }
 
 impl Reading {
-    pub(crate) async fn of(
+    /// A reading without events.
+    pub(crate) async fn new(
         all: &Packings,
-        inputs: Vec<Input>,
         actors: Actors,
         pool: &Arc<dyn MemoryPool>,
     ) -> Result<Self, QueryError> {
@@ -160,43 +171,52 @@ impl Reading {
             },
             false => Some(all.engine.link_cache.empty().links),
         };
-        let has_links = links.is_some();
-        let mut reading = Self {
-            timelines: Timelines::new(pool, links, actors.has_unknown),
+        Ok(Self {
+            timelines: Timelines::new(pool, None, false),
             texts: Numbered {
                 labels: Texts::default(),
                 traits: TraitTexts::new(actors.traits),
             },
             memory: MemoryConsumer::new("answer").register(pool),
-        };
-        let inputs = inputs
-            .into_iter()
-            .map(|one| (one.packing, (one.meaning, one.times_us)));
+            pool: Arc::clone(pool),
+            links,
+            has_unknown: actors.has_unknown,
+        })
+    }
+
+    /// Whether it has all links, so that [`Self::read`] need not read them.
+    pub(crate) fn has_links(&self) -> bool {
+        self.links.is_some()
+    }
+
+    /// Replaces its timelines. The numbers of texts stay.
+    pub(crate) async fn read(
+        &mut self,
+        all: &Packings,
+        inputs: Vec<Input>,
+    ) -> Result<(), QueryError> {
+        self.timelines = Timelines::new(&self.pool, self.links.clone(), self.has_unknown);
+        let inputs = (inputs.into_iter()).map(|one| (one.packing, (one.meaning, one.wanted)));
         let (packings, meanings): (_, Vec<_>) = inputs.unzip();
+        let held = self.memory.size().saturating_sub(self.texts.bytes());
         all.read(packings, &mut |number, pack| {
-            let (meaning, times_us) = &meanings[number];
-            let kinds = pack
-                .kinds()
-                .and_then(|kinds| reading.texts.kinds(all, meaning, kinds));
-            let added =
-                kinds.and_then(|kinds| reading.timelines.add(pack, kinds, times_us.clone()));
-            added
-                .and_then(|()| reading.memory.try_resize(reading.texts.bytes()))
+            let (meaning, wanted) = &meanings[number];
+            (pack.kinds())
+                .and_then(|kinds| self.texts.kinds(all, meaning, kinds))
+                .and_then(|kinds| self.timelines.add(pack, kinds, wanted))
+                .and_then(|()| self.memory.try_resize(held + self.texts.bytes()))
                 .map_err(failed)
         })
         .await?;
-        if !has_links {
-            Box::pin(reading.resolve(all, pool)).await?;
+        if !self.has_links() {
+            Box::pin(self.resolve(all)).await?;
         }
-        Ok(reading)
+        Ok(())
     }
 
     /// Reads the links for as many parts of the anonymous ids at a time as fit.
-    async fn resolve(
-        &mut self,
-        all: &Packings,
-        pool: &Arc<dyn MemoryPool>,
-    ) -> Result<(), QueryError> {
+    async fn resolve(&mut self, all: &Packings) -> Result<(), QueryError> {
+        let pool = &self.pool;
         let memory = MemoryConsumer::new("links").register(pool);
         let bytes_max = match pool.memory_limit() {
             MemoryLimit::Finite(bytes) => bytes / LINK_SHARE,

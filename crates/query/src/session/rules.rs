@@ -21,7 +21,6 @@ use crate::optimizer::distinct::SharedDistinct;
 use crate::optimizer::into_scans::IntoScans;
 use crate::optimizer::operands::DerivedOperands;
 use crate::optimizer::single_phase::SinglePhase;
-use crate::persons::PersonPresence;
 use crate::runtime::{Scope, check_cancelled};
 use crate::spill::{DistinctAsGroups, Spill};
 use crate::upstream::aggregate_statistics;
@@ -56,7 +55,6 @@ pub(super) fn logical() -> Result<Vec<LogicalRule>> {
     for at in positions(rules.iter().map(|rule| rule.name()), ConstantsLast.name())? {
         rules[at] = Arc::new(ConstantsLast);
     }
-    rules.push(Arc::new(PersonPresence));
     rules.push(Arc::new(DerivedOperands));
     if Scope::current().is_spilling() {
         rules.push(Arc::new(DistinctAsGroups));

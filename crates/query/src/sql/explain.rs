@@ -22,6 +22,7 @@ use watershed_schema::TenantId;
 
 use super::opaque::without_storage;
 use super::request::Request;
+use crate::computed::numbered;
 use crate::runtime::Scope;
 use crate::search::{self, Shape};
 use crate::session::{Executable, Planner};
@@ -54,8 +55,18 @@ pub(super) async fn execute(
         }
         _ => {
             let (planner, plan) = Planner::optimize(query).map_err(failed)?;
+            let (plan, is_by_person) = Box::pin(numbered::apply(engine, plan))
+                .await
+                .map_err(failed)?;
             let plan = Box::pin(links.resolve(engine, &planner, plan)).await?;
-            Box::pin(search::execute(engine, tenant, planner, plan, end)).await
+            match is_by_person {
+                // One thread keeps the order of persons, so an aggregate holds few of them at a time.
+                true => {
+                    let plan = Box::pin(planner.serial(&plan)).await.map_err(failed)?;
+                    engine.execute(tenant, plan).await
+                }
+                false => Box::pin(search::execute(engine, tenant, planner, plan, end)).await,
+            }
         }
     };
     rows.map_err(failed)

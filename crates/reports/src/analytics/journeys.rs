@@ -34,11 +34,11 @@ pub(super) trait Report: Sync {
 
     fn journeys(&self) -> &Journeys;
 
-    /// Those of one actor follow each other. Returns the bytes that this adds.
+    /// Returns the bytes that the counts hold.
     fn add(
         &self,
         counts: &mut Self::Counts,
-        actor: u64,
+        actor: &Timeline,
         session: &[Entry],
     ) -> Result<usize, QueryError>;
 }
@@ -51,7 +51,6 @@ pub(super) fn is_marked(event: &Entry) -> bool {
 struct Counted<C> {
     counts: C,
     bytes: usize,
-    actors: u64,
 }
 
 /// The longest pause within a session.
@@ -116,19 +115,19 @@ impl<R: Report> timelines::Report for Counting<'_, R> {
         Ok(Selection {
             label: journeys.label.clone(),
             mark,
+            pause_us: Some(journeys.gap_us),
             ..Selection::of(&journeys.actor, journeys.read_range(), filter, steps)
         })
     }
 
     fn take(&self, all: &mut Self::Fold, actor: &Timeline) -> Result<usize, QueryError> {
         let Journeys { gap_us, range, .. } = self.0.journeys();
-        all.actors += 1;
         let sessions =
             (actor.events).chunk_by(|one, next| next.at_us.saturating_sub(one.at_us) <= *gap_us);
         for session in
             sessions.filter(|session| session[0].at_us >= range.from_us.unwrap_or(i64::MIN))
         {
-            all.bytes += self.0.add(&mut all.counts, all.actors, session)?;
+            all.bytes = self.0.add(&mut all.counts, actor, session)?;
         }
         Ok(all.bytes)
     }

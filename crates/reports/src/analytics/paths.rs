@@ -7,7 +7,7 @@ use datafusion::prelude::{coalesce, col};
 use watershed_query::QueryError;
 use watershed_query::analysis::field::{self, Actor, Field};
 use watershed_query::analysis::range::Range;
-use watershed_query::analysis::{Entry, Texts, filter};
+use watershed_query::analysis::{Entry, Texts, Timeline, filter};
 use watershed_schema::{Column, proto};
 
 use super::journeys::{Journeys, Report, gap_us, is_marked};
@@ -118,13 +118,17 @@ impl Report for Paths {
         &self.journeys
     }
 
-    fn add(&self, paths: &mut Counts, _: u64, session: &[Entry]) -> Result<usize, QueryError> {
-        let before = paths.len();
+    fn add(
+        &self,
+        paths: &mut Counts,
+        _: &Timeline,
+        session: &[Entry],
+    ) -> Result<usize, QueryError> {
         if let Some(path) = self.path(session) {
             *paths
                 .entry(path.iter().map(|entry| entry.label).collect())
                 .or_default() += 1;
         }
-        Ok((paths.len() - before) * PATH_BYTES)
+        Ok(paths.len() * PATH_BYTES)
     }
 }

@@ -6,7 +6,7 @@ use watershed_panels::Origin;
 use watershed_query::QueryError;
 use watershed_query::analysis::field::{self, Actor, Field};
 use watershed_query::analysis::range::{self, Range};
-use watershed_query::analysis::{ByTime, Entry, Texts, filter, percentile};
+use watershed_query::analysis::{ByTime, Entry, Key, Texts, Timeline, filter, percentile};
 use watershed_schema::proto;
 
 use super::journeys::{Journeys, Report, gap_us};
@@ -27,15 +27,23 @@ pub(super) struct Sessions {
 pub(super) struct Points {
     all: BTreeMap<(u32, Option<i64>), Counts>,
     buckets: ByTime,
+    /// No further session starts before this.
+    earliest_us: i64,
+    bytes: usize,
 }
 
 #[derive(Default)]
 pub(super) struct Counts {
-    last_actor: Option<u64>,
-    actors: u64,
     bounces: u64,
     events: u64,
-    durations_ms: Vec<f64>,
+    /// Until its bucket has ended. The first `distinct` are in order, and later ones may repeat them.
+    actors: Vec<Key>,
+    distinct: usize,
+    /// Most durations fit into four bytes.
+    short_us: Vec<u32>,
+    long_us: Vec<i64>,
+    sessions: u64,
+    median_ms: Option<f64>,
 }
 
 impl Sessions {
@@ -99,7 +107,24 @@ impl Report for Sessions {
         &self.journeys
     }
 
-    fn add(&self, points: &mut Points, actor: u64, session: &[Entry]) -> Result<usize, QueryError> {
+    fn add(
+        &self,
+        points: &mut Points,
+        actor: &Timeline,
+        session: &[Entry],
+    ) -> Result<usize, QueryError> {
+        if std::mem::replace(&mut points.earliest_us, actor.earliest_us) != actor.earliest_us {
+            let first = (!points.all.is_empty()).then_some(actor.earliest_us);
+            let open = first.and_then(|at_us| self.series.bucket(&mut points.buckets, at_us));
+            for ((_, bucket), counts) in &mut points.all {
+                if *bucket < open {
+                    counts.finish();
+                } else if counts.actors.len() > counts.distinct * 3 / 2 {
+                    counts.merge_actors();
+                }
+            }
+            points.bytes = points.all.values().map(Counts::bytes).sum();
+        }
         let (first, last) = (session[0], session[session.len() - 1]);
         let bucket = self.series.bucket(&mut points.buckets, first.at_us);
         let label = if self.is_by_origin {
@@ -108,26 +133,73 @@ impl Report for Sessions {
             first.label
         };
         let counts = points.all.entry((label, bucket)).or_default();
-        counts.actors += u64::from(counts.last_actor.replace(actor) != Some(actor));
+        let before = counts.bytes();
+        if counts.actors.last() != Some(&actor.key) {
+            push(&mut counts.actors, actor.key);
+        }
         counts.bounces += u64::from(session.len() == 1);
         counts.events += session.len() as u64;
-        (counts.durations_ms).push(last.at_us.saturating_sub(first.at_us) as f64 / 1_000.0);
+        counts.sessions += 1;
+        let duration_us = last.at_us.saturating_sub(first.at_us);
+        match u32::try_from(duration_us) {
+            Ok(short_us) => push(&mut counts.short_us, short_us),
+            Err(_) => push(&mut counts.long_us, duration_us),
+        }
+        points.bytes += counts.bytes() - before;
         self.series.check_size(points.all.len())?;
-        Ok(2 * size_of::<f64>())
+        Ok(points.bytes)
     }
 }
 
+/// Grows a list by a quarter at a time, because these can take most of a query's memory.
+fn push<T>(all: &mut Vec<T>, value: T) {
+    if all.len() == all.capacity() {
+        all.reserve_exact(all.len() / 4 + 4);
+    }
+    all.push(value);
+}
+
 impl Counts {
+    fn bytes(&self) -> usize {
+        self.actors.capacity() * size_of::<Key>()
+            + self.short_us.capacity() * size_of::<u32>()
+            + self.long_us.capacity() * size_of::<i64>()
+    }
+
+    fn duration_ms(&mut self, rank: usize) -> f64 {
+        let duration_us = match rank.checked_sub(self.short_us.len()) {
+            Some(rank) => *self.long_us.select_nth_unstable(rank).1,
+            None => (*self.short_us.select_nth_unstable(rank).1).into(),
+        };
+        duration_us as f64 / 1_000.0
+    }
+
+    /// The actors of each period are in order, so this sort only merges.
+    fn merge_actors(&mut self) {
+        self.actors.sort_by_key(|actor| actor.number());
+        self.actors.dedup();
+        self.distinct = self.actors.len();
+    }
+
+    /// Replaces the lists by their figures.
+    fn finish(&mut self) {
+        if let Some(last) = (self.short_us.len() + self.long_us.len()).checked_sub(1) {
+            let middle = [last / 2, last.div_ceil(2)].map(|rank| self.duration_ms(rank));
+            self.median_ms = percentile(&middle, 0.5);
+            self.merge_actors();
+            (self.actors, self.short_us, self.long_us) = Default::default();
+        }
+    }
+
     fn reported(mut self) -> proto::SessionsPoint {
-        let sessions = self.durations_ms.len() as u64;
-        self.durations_ms.sort_unstable_by(f64::total_cmp);
+        self.finish();
         proto::SessionsPoint {
-            sessions,
-            actors: self.actors,
+            sessions: self.sessions,
+            actors: self.distinct as u64,
             bounces: self.bounces,
-            bounce_rate: Some(share(self.bounces, sessions)),
-            median_duration_ms: percentile(&self.durations_ms, 0.5),
-            events_per_session: Some(share(self.events, sessions)),
+            bounce_rate: Some(share(self.bounces, self.sessions)),
+            median_duration_ms: self.median_ms,
+            events_per_session: Some(share(self.events, self.sessions)),
             ..proto::SessionsPoint::default()
         }
     }

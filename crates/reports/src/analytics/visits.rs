@@ -13,7 +13,7 @@ use watershed_panels::Origin;
 use watershed_query::QueryError;
 use watershed_query::analysis::field::{self, Actor, Field};
 use watershed_query::analysis::range::Range;
-use watershed_query::analysis::{Entry, Texts, filter};
+use watershed_query::analysis::{Entry, Texts, Timeline, filter};
 use watershed_schema::proto;
 
 use super::journeys::{Journeys, Report, gap_us, is_marked};
@@ -197,8 +197,12 @@ impl Report for Visits {
         &self.journeys
     }
 
-    fn add(&self, counts: &mut Counts, _: u64, session: &[Entry]) -> Result<usize, QueryError> {
-        let before = counts.visits.len() + counts.prices.len();
+    fn add(
+        &self,
+        counts: &mut Counts,
+        _: &Timeline,
+        session: &[Entry],
+    ) -> Result<usize, QueryError> {
         let label = origin::of_session(session);
         let (visits, converted) = counts.visits.entry(label).or_default();
         *visits += 1;
@@ -206,6 +210,6 @@ impl Report for Visits {
         for entry in session.iter().filter(|entry| is_marked(entry)) {
             *counts.prices.entry((label, entry.mark)).or_default() += 1;
         }
-        Ok((counts.visits.len() + counts.prices.len() - before) * COUNT_BYTES)
+        Ok((counts.visits.len() + counts.prices.len()) * COUNT_BYTES)
     }
 }

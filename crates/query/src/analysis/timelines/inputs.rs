@@ -5,32 +5,28 @@
 
 use std::collections::BTreeSet;
 
-use arrow::array::AsArray as _;
 use arrow::datatypes::DataType;
-use datafusion::common::tree_node::{Transformed, TreeNode as _};
-use datafusion::common::{DataFusionError, Result};
-use datafusion::logical_expr::expr_rewriter::unnormalize_col;
+use datafusion::common::Result;
 use datafusion::logical_expr::utils::disjunction;
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator, cast, when};
 use datafusion::prelude::{col, lit};
-use futures::TryStreamExt as _;
 use watershed_schema::{Column, EventType};
 
-use super::{Range, Selection, Source, Step, bits, names_only};
+use super::{Range, Selection, Source, Step, bits};
 use crate::computed::NAMES;
-use crate::computed::packings::{DIMENSIONS, IS_CRAWLER_NAME, Packing, has_id, no_text};
+use crate::computed::dimensions::of_dimensions;
+use crate::computed::packings::{DIMENSIONS, Packing, has_id, no_text};
 use crate::computed::reading::{Input, Meaning};
-use crate::computed::row::{PRODUCT_TYPES, has_product_type, is_product_event};
+use crate::computed::row::{PRODUCT_TYPES, has_product_type};
 use crate::hot::TIER;
-use crate::scan::predicates::Predicates;
-use crate::session::Executable;
+use crate::timelines::Wanted;
 use crate::{Optimization, runtime};
 
 impl Selection {
     /// The part that is before the range, if it has one. It takes the condition for the first bit.
-    pub(super) fn earlier(&self, first: Expr) -> Option<Self> {
+    pub(super) fn earlier(&self, first: &Expr) -> Option<Self> {
         let from_us = self.range.from_us.filter(|_| self.has_earlier)?;
-        let first = Step::of(first);
+        let first = Step::of(first.clone());
         let range = Range {
             from_us: None,
             to_us: Some(from_us - 1),
@@ -52,18 +48,6 @@ struct Known {
     is_product: bool,
     /// Whether the prepared packs have all that it needs.
     is_prepared: bool,
-}
-
-/// An expression in terms of the prepared packs, unless they lack one of its columns.
-fn of_dimensions(expr: &Expr) -> Option<Expr> {
-    let own = unnormalize_col(expr.clone()).transform_up(|part| {
-        Ok(match part.try_as_col().map(|column| column.name()) {
-            Some("is_product_event") => Transformed::yes(is_product_event()),
-            Some(IS_CRAWLER_NAME) => Transformed::yes(part.eq(lit("true"))),
-            _ => Transformed::no(part),
-        })
-    });
-    Some(own.ok()?.data).filter(|own| names_only(own, &DIMENSIONS))
 }
 
 /// The conditions that all hold if this one does.
@@ -182,7 +166,10 @@ pub(super) async fn of(selection: &Selection, source: &Source) -> Result<Vec<Inp
         .collect::<Option<BTreeSet<_>>>()
         .filter(|names| !names.is_empty())
     {
-        let absent = chooser.absent_from_others(names).await?;
+        let absent = (source
+            .packings
+            .absent_from_others(names, selection.range.condition()))
+        .await?;
         others.retain(|step| !absent.contains(step.name.as_deref().unwrap_or_default()));
     }
     if let Some(others) = any_of(others) {
@@ -202,7 +189,7 @@ impl Chooser<'_> {
         Input {
             packing,
             meaning,
-            times_us: from_us.unwrap_or(i64::MIN)..=to_us.unwrap_or(i64::MAX),
+            wanted: Wanted::within(from_us, to_us),
         }
     }
 
@@ -296,7 +283,7 @@ impl Chooser<'_> {
             mark,
             col(TIER),
         ];
-        let compiled = source.compiled(&DIMENSIONS, values)?;
+        let compiled = source.packings.compiled(&DIMENSIONS, values)?;
         let names = read.iter().map(|step| step.name.as_deref());
         let names = match names.collect::<Option<BTreeSet<_>>>() {
             Some(names) => Vec::from_iter(names.into_iter().map(Some)),
@@ -307,30 +294,5 @@ impl Chooser<'_> {
             Ok(self.input(packing, Meaning::Events(Some(compiled.clone()))))
         };
         names.into_iter().map(input).collect()
-    }
-
-    /// Those of these names that only product events have. None if a scan costs as little.
-    async fn absent_from_others<'a>(
-        &self,
-        mut names: BTreeSet<&'a str>,
-    ) -> Result<BTreeSet<&'a str>> {
-        let (all, range) = (&self.source.packings, self.selection.range.condition());
-        let mut predicates = Predicates::of(range.as_slice());
-        predicates.other_types = PRODUCT_TYPES.map(|kind| kind.as_str().to_owned()).into();
-        let selected = all.events.select(&predicates).await;
-        let files = selected
-            .map_err(|error| DataFusionError::External(Box::new(error)))?
-            .take_files();
-        if !files.iter().any(|(_, file)| file.is_settled()) {
-            return Ok(BTreeSet::new());
-        }
-        let plan = Executable::of(all.other_names(range)?).await?;
-        let mut rows = all.engine.execute(&all.events.tenant, plan).await?;
-        while let Some(batch) = rows.try_next().await? {
-            for name in batch.column(0).as_string::<i32>().iter().flatten() {
-                names.remove(name);
-            }
-        }
-        Ok(names)
     }
 }

@@ -10,21 +10,25 @@ use datafusion::logical_expr::utils::{conjunction, split_conjunction_owned};
 use datafusion::logical_expr::{Expr, cast, when};
 use datafusion::prelude::lit;
 
-use super::{Selection, Source, Timeline, bits, names_only};
+use super::{Selection, Source, Timeline, bits};
 use crate::QueryError;
+use crate::computed::dimensions::names_only;
 use crate::computed::packings::no_text;
 use crate::computed::reading::{Compiled, Numbered};
 use crate::computed::{PERSON, reads_packs};
 
 /// Further results are computed each time, so that their memory needs no account.
 const KNOWN_MAX: usize = 4_096;
+const KNOWN_TRAITS_MAX: usize = 32;
 
 pub(super) struct OfPerson {
     /// The steps that the person can take, or null if the filter fails, and the label.
     compiled: Compiled,
     has_label: bool,
-    /// By the number of the traits.
-    known: HashMap<u32, Option<(u32, u32)>>,
+    /// By the numbers of the traits.
+    known: HashMap<Vec<u32>, Option<(u32, u32)>>,
+    /// Those of the last person.
+    traits: Vec<u32>,
 }
 
 fn is_own(expr: &Expr) -> bool {
@@ -69,9 +73,12 @@ impl OfPerson {
             cast(label.unwrap_or_else(no_text), DataType::Utf8),
         ];
         Ok(Some(Self {
-            compiled: source.compiled(&[PERSON], values.map(unnormalize_col).into())?,
+            compiled: source
+                .packings
+                .compiled(&[PERSON], values.map(unnormalize_col).into())?,
             has_label,
             known: HashMap::default(),
+            traits: Vec::new(),
         }))
     }
 
@@ -80,11 +87,11 @@ impl OfPerson {
         person: &mut Timeline,
         texts: &mut Numbered,
     ) -> Result<(), QueryError> {
-        let traits = texts.traits_of(person)?;
-        let found = match self.known.get(&traits) {
+        texts.traits_of(person, &mut self.traits);
+        let found = match self.known.get(&self.traits) {
             Some(found) => *found,
             None => {
-                let json = Arc::new(StringArray::from(vec![texts.traits.text(traits)]));
+                let json = Arc::new(StringArray::from(vec![texts.traits.json(&self.traits)]));
                 let values = self
                     .compiled
                     .of(vec![json])
@@ -96,8 +103,8 @@ impl OfPerson {
                     .next();
                 let steps = steps.and_then(|steps| u32::try_from(steps).ok());
                 let found = steps.map(|steps| (steps, texts.labels.code(values[1].as_string(), 0)));
-                if self.known.len() < KNOWN_MAX {
-                    self.known.insert(traits, found);
+                if self.known.len() < KNOWN_MAX && self.traits.len() <= KNOWN_TRAITS_MAX {
+                    self.known.insert(self.traits.clone(), found);
                 }
                 found
             }

@@ -129,8 +129,8 @@ fn question(random: &mut Rng, kind: &str) -> Value {
         "cohort" => {
             json!({ "anchor": steps[0], "activity": steps[1], "periods": 2, "granularity": "day", "by": by })
         }
-        "sessions" => json!({ "gap": "5m", "by": by }),
-        _ => json!({ "event": steps[0], "gap": "20m" }),
+        "sessions" => json!({ "gap": "5m", "by": by, "every": random.choice(["", "hour"]) }),
+        _ => json!({ "event": steps[0], "gap": random.choice(["10m", "2h"]) }),
     };
     request["filters"] = json!(filters[3]);
     request["from"] = time(random.i64(..HOUR_US).max(0)).into();
@@ -139,11 +139,52 @@ fn question(random: &mut Rng, kind: &str) -> Value {
     request
 }
 
-const STATEMENTS: [&str; 3] = [
+const STATEMENTS: [&str; 5] = [
+    "SELECT person_id, traits, events FROM persons WHERE is_identified ORDER BY 1",
+    "SELECT count(*) AS n FROM persons WHERE NOT is_identified",
     "SELECT * EXCEPT (anonymous_ids), array_sort(anonymous_ids) AS ids FROM persons ORDER BY 1",
     "SELECT traits.plan, count(*) AS n FROM persons WHERE is_identified GROUP BY 1 ORDER BY 1",
     "SELECT person.plan, person.seats, count(*) AS n FROM events GROUP BY 1, 2 ORDER BY 1, 2",
 ];
+
+/// Statements that only tell persons apart.
+const NUMBERED: [&str; 6] = [
+    "SELECT time_bucket('hour', timestamp, 'Asia/Kolkata') AS hour, count(DISTINCT person_id) AS n FROM events
+     WHERE is_product_event AND timestamp > '1970-01-01T00:50:00Z' GROUP BY 1 ORDER BY 1",
+    "SELECT resource_ns, event_name, count(DISTINCT person_id) AS n, count(person_id) AS known, count(*) AS all_of FROM events
+     WHERE event_type IN ('page', 'track') AND NOT is_crawler AND timestamp < '1970-01-01T02:00:00Z' GROUP BY 1, 2 ORDER BY 1, 2",
+    "SELECT reached, count(*) AS n FROM (
+       SELECT window_funnel('50m', timestamp, _shard, _seq, event_name = 'a', event_name = 'b') AS reached
+       FROM events WHERE event_name IN ('a', 'b') GROUP BY person_id) GROUP BY 1 ORDER BY 1",
+    "SELECT r['cohort'] AS cohort, count(*) AS n, count(CASE WHEN r['active'][1] THEN 1 END) AS active FROM (
+       SELECT cohort_retention('day 2', timestamp, event_name = 'a', event_name = 'b') AS r
+       FROM events WHERE is_product_event AND person_id IS NOT NULL GROUP BY person_id) GROUP BY 1 ORDER BY 1",
+    "SELECT n, is_known, count(*) AS persons FROM (SELECT n, who IS NOT NULL AS is_known FROM (
+       SELECT e.person_id AS who, count(*) AS n FROM events e WHERE e.event_type = 'page' GROUP BY 1 HAVING count(*) > 1))
+     GROUP BY 1, 2 ORDER BY 1, 2",
+    "SELECT 'a' AS name, count(DISTINCT person_id) AS n FROM events WHERE event_name = 'a'
+     UNION ALL SELECT 'b', count(DISTINCT person_id) FROM events WHERE event_name = 'b' AND resource_ns = 'live' ORDER BY 1",
+];
+
+/// Statements that a number would change, or that need more than product events.
+const NAMED: [&str; 9] = [
+    "SELECT person_id, count(*) AS n FROM events WHERE is_product_event GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT 5",
+    "SELECT count(*) AS n FROM events WHERE is_product_event GROUP BY person_id ORDER BY person_id LIMIT 5",
+    "SELECT min(person_id) AS least, count(DISTINCT person_id) AS n FROM events WHERE is_product_event",
+    "SELECT count(DISTINCT left(person_id, 2)) AS n FROM events WHERE is_product_event",
+    "SELECT count(DISTINCT person_id) AS n, count(actor_id) AS users FROM events WHERE is_product_event",
+    "SELECT count(DISTINCT person_id) AS n FROM events WHERE is_product_event AND person_id LIKE 'd1%'",
+    "SELECT count(DISTINCT person_id) AS n FROM events WHERE event_name IN ('a', 'c')",
+    "SELECT count(*) AS n FROM (SELECT DISTINCT person_id FROM events WHERE event_name = 'a') a
+     JOIN (SELECT DISTINCT person_id FROM events WHERE event_name = 'b') b USING (person_id)",
+    "SELECT count(DISTINCT person_id) AS n FROM (
+       SELECT person_id FROM events WHERE event_name = 'a' UNION ALL SELECT person_id FROM events WHERE event_name = 'b')",
+];
+
+fn statements() -> impl Iterator<Item = (&'static str, Value)> {
+    let all = STATEMENTS.into_iter().chain(NUMBERED).chain(NAMED);
+    all.map(|sql| ("sql", json!(sql)))
+}
 
 /// The same funnel and count in SQL, which uses no timeline.
 async fn compare_with_sql(engine: &Engine, general: &Engine) {
@@ -225,9 +266,7 @@ async fn packs_agree_with_the_events_also_after_late_ones_an_erasure_and_damage(
         let requests = kinds
             .into_iter()
             .map(|kind| (kind, question(&mut random, kind)));
-        for (kind, request) in
-            Vec::from_iter(requests.chain(STATEMENTS.map(|sql| ("sql", json!(sql)))))
-        {
+        for (kind, request) in Vec::from_iter(requests.chain(statements())) {
             let found = ask(&engine, kind, &request).await;
             assert_eq!(
                 found,
@@ -249,8 +288,7 @@ async fn results_are_the_same_on_three_nodes() {
     let requests = kinds
         .into_iter()
         .map(|kind| (kind, question(&mut random, kind)));
-    for (kind, request) in Vec::from_iter(requests.chain(STATEMENTS.map(|sql| ("sql", json!(sql)))))
-    {
+    for (kind, request) in Vec::from_iter(requests.chain(statements())) {
         let expected = ask(&engine, kind, &request).await;
         assert_eq!(ask(&nodes[0], kind, &request).await, expected, "{request}");
     }
@@ -299,6 +337,46 @@ async fn links_and_timelines_may_exceed_the_memory() {
             tight.spill_usage().written_bytes,
         );
         assert_eq!(ask(&tight, kind, &request).await, expected, "{request}");
+        assert!(tight.spill_usage().written_bytes > before, "{request}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sessions_and_paths_hold_one_period_at_a_time() {
+    let mut shop = Shop::of(|batch, tenant, n| {
+        (0..24).for_each(|more| add_among(batch, tenant, n + more * 3 * TRACES, 6_000));
+    })
+    .await;
+    shop.prepare(END_US).await;
+    let engine = shop.restart().await;
+    let general = shop.restart().await.without(Optimization::ALL);
+    let limits = Limits {
+        memory_bytes: 2_000_000,
+        ..LIMITS
+    };
+    let tight = Engine::new(
+        Arc::clone(&shop.hot) as _,
+        Some(Arc::new(shop.cold.lake.clone())),
+        limits,
+    );
+    let tight = tight.with_spilling(spill_settings());
+    let b = json!({ "event": "b" });
+    for (kind, mut request) in [
+        ("sessions", json!({})),
+        ("sessions", json!({ "every": "hour", "by": "event_name" })),
+        ("paths", json!({ "event": b, "direction": "before" })),
+    ] {
+        request["gap"] = "10m".into();
+        let (found, before) = (
+            ask(&engine, kind, &request).await,
+            tight.spill_usage().written_bytes,
+        );
+        assert_eq!(ask(&tight, kind, &request).await, found, "{request}");
+        assert_eq!(tight.spill_usage().written_bytes, before, "{request}");
+        // A condition on the person makes it one period.
+        request["filters"] = json!(["person.absent IS NULL"]);
+        assert_eq!(ask(&general, kind, &request).await, found, "{request}");
+        ask(&tight, kind, &request).await;
         assert!(tight.spill_usage().written_bytes > before, "{request}");
     }
 }
@@ -371,7 +449,10 @@ async fn after_a_start_no_settled_row_is_decoded_whatever_the_history() {
     for events in [add, add_more] {
         let mut shop = Shop::of(events).await;
         shop.prepare(END_US).await;
-        for (kind, request) in &requests {
+        for (kind, request) in requests
+            .iter()
+            .chain(&NUMBERED.map(|sql| ("sql", json!(sql))))
+        {
             for (off, decodes) in [(&[][..], false), (&[Optimization::CachedStates], true)] {
                 let engine = shop.restart().await.without(off);
                 decoded.store(0, Relaxed);
