@@ -2,7 +2,7 @@
 
     python bench/busy_day.py FOLDER BINARY [BINARY ...] [--events 10000000] [--compare] [--only lookup 'outliers*']
     python bench/busy_day.py FOLDER BINARY [BINARY ...] --series 200000 [--compare]
-    python bench/busy_day.py FOLDER BINARY [BINARY ...] --product [--hours 2184] [--compare] [--erase]
+    python bench/busy_day.py FOLDER BINARY [BINARY ...] --product [--hours 2184] [--compare] [--after erasure]
 
 The first binary stores the day in FOLDER, where it stays. Each case starts a node on a new copy, so
 it gains nothing from another case or run. It runs once, and again with the range moved by 30 s.
@@ -116,7 +116,7 @@ def print_row(case: Case, runs: list[Report], other: Report, scan_s: float | Non
     if "figures" in first and "figures" in other:
         notes.append("equal" if first["figures"] == other["figures"] else "DIFFERENT")
     if runs[2:]:
-        notes.append(f"after an erasure: {seconds(last)}")
+        notes.append(f"after the deletion: {seconds(last)}")
     if "error" in other:
         notes.append(f"other: {other['error']}")
     figures = [seconds(first), seconds(again), seconds(first, "wall_s"), last.get("peak_mib", "-")]
@@ -174,8 +174,8 @@ def measure_all(options: argparse.Namespace, binary: str, day: Report, selected:
                 nodes = folder.serve_all(started, binary, members, settings + ["lake.state_interval=1h"] * options.cold)
                 cluster = Cluster(nodes[0].url, nodes[0].pid, nodes)
                 runs = measure(cluster, case, day, options)
-                if options.erase:
-                    folder.erase_user(nodes[0])
+                if options.after:
+                    folder.DELETIONS[options.after](nodes[0], day)
                     runs.append(measure(cluster, case, day, options)[0])
                 yield case, runs
 
@@ -226,7 +226,7 @@ if __name__ == "__main__":
     parser.add_argument("--cold", action="store_true", help="starts with empty caches on disk, and prepares nothing")
     parser.add_argument("--bucket", action="store_true", help="reads from the delayed bucket")
     parser.add_argument("--nodes", type=int, default=1, help="several share the delayed bucket")
-    parser.add_argument("--erase", action="store_true", help="runs each case once more, after a user was deleted")
+    parser.add_argument("--after", choices=folder.DELETIONS, help="runs each case once more, after this has deleted events")
     parser.add_argument("--environment", default="", help="chooses it in the views; the spans and lines are in `production`")
     parser.add_argument("--set", action="append", default=[], metavar="SETTING=VALUE", help="for the measured nodes")
     parser.add_argument("--timeout", type=float, default=150, help="seconds to wait for a response")

@@ -68,6 +68,10 @@ def cohort(name: str, clickhouse: str, activity: dict[str, str]) -> Case:
     return report(name, "cohort", figures, clickhouse, anchor={"event": "Signup"}, activity=activity, periods=12)
 
 
+def dropout(client: Client, steps: list[dict[str, Any]]) -> Any:
+    return client.send("/v1/analytics/dropoff", body={"funnel": client.bounds | {"steps": steps, "within": "7d"}, "step": 2})
+
+
 def reports() -> Iterator[Case]:
     bought, people = "name = 'Purchase'", "uniqExact(person)"
     revenue: dict[str, Any] = {"event": "Purchase", "aggregate": "sum", "field": "properties.price"}
@@ -91,6 +95,7 @@ def reports() -> Iterator[Case]:
     users = "SELECT traits.plan, count(*) AS n FROM persons WHERE is_identified GROUP BY 1 ORDER BY 1"
     by_plan = f"SELECT {people} AS n FROM events WHERE plan <> '' GROUP BY plan ORDER BY plan"
     yield Case("users_by_plan", "report", lambda c: c.sql(users), "team", by_plan, figures=lambda rows: [row["n"] for row in rows])
+    yield Case("dropout", "report", partial(dropout, steps=steps), "continued")
     yield Case("person_by_address", "report", lambda c: c.get("persons", who="abc@mail"), "last_seen")
 
 

@@ -201,8 +201,20 @@ def serve_all(stack: ExitStack, binary: str, members: list[tuple[Path, list[str]
     return nodes
 
 
-def erase_user(node: Node) -> None:
+def erase_user(node: Node, _day: dict[str, Any]) -> None:
     """Deletes the buyer with the most events, whose rows are in many files."""
     busiest = "SELECT actor_id FROM events WHERE event_name = 'Purchase' GROUP BY 1 ORDER BY count(*) DESC, 1 LIMIT 1"
     delete(node, f"--actor={node.sql(busiest)[0]['actor_id']}")
     maintain(node)
+
+
+def expire_first_day(node: Node, day: dict[str, Any]) -> None:
+    days = (int(time.time()) - day["from_s"]) // product.DAY_S - 1
+    with tempfile.NamedTemporaryFile("w", suffix=".json") as policy:
+        policy.write(json.dumps({"retention": {"default": f"{days}d"}}))
+        policy.flush()
+        node.run("policies", "apply", "--tenant=default", "--yes", policy.name)
+    maintain(node)
+
+
+DELETIONS = {"erasure": erase_user, "retention": expire_first_day}
