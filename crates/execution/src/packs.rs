@@ -100,6 +100,14 @@ pub(crate) struct Format {
 }
 
 impl Format {
+    /// Appends the first event of these bytes, with another kind that is not above its own.
+    #[inline]
+    pub(crate) fn copy(&self, bytes: &[u8], kind: u32, out: &mut Vec<u8>) {
+        let kind_bytes = self.fields[3].bytes;
+        out.extend_from_slice(&bytes[..self.event_bytes - kind_bytes]);
+        out.extend_from_slice(&kind.to_le_bytes()[..kind_bytes]);
+    }
+
     /// The first event of these bytes, which have [`PADDING`].
     #[inline]
     #[expect(

@@ -75,7 +75,8 @@ impl ScalarUDFImpl for PersonOf {
         let [users, devices] = [0, 1].map(|at| call.args[at].to_array(call.number_rows));
         let (users, devices) = (users?, devices?);
         let links = self.links()?;
-        let is_real = |id: &str| !links.placeholders().contains(id);
+        let mut last = None;
+        let is_real = |id| last.replace(id) == Some(id) || !links.placeholders().contains(id);
         // Most telemetry has no anonymous ids.
         if devices.null_count() == devices.len()
             && users.as_string::<i32>().iter().flatten().all(is_real)

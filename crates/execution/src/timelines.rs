@@ -136,25 +136,49 @@ impl Timelines {
             return Ok(());
         }
         let (format, number) = (pack.format, narrow(self.origins.len()));
-        for (mut head, events) in pack.runs() {
+        let (kinds, numbers) = without_unwanted(kinds);
+        let (mut persons, mut kept) = (Vec::new(), Vec::new());
+        if let Some(links) = self.links.as_ref().filter(|_| !wanted.is_roll_call) {
+            let devices = pack.runs().filter(|(head, _)| head.who == Who::Device);
+            persons.extend(devices.map(|(head, _)| head.key));
+            links.replace(&mut persons);
+        }
+        let mut persons = persons.into_iter();
+        for (mut head, mut events) in pack.runs() {
             let mut first_part = 0;
-            match (head.who, &self.links) {
-                (Who::User, _) if wanted.is_roll_call => head.events = 1,
-                (Who::User, _) => {}
+            match head.who {
+                Who::User if wanted.is_roll_call => head.events = 1,
+                Who::User => {}
                 _ if wanted.is_roll_call => continue,
-                (Who::Device, Some(links)) => head.key = links.person(head.key),
-                (Who::Device, None) => first_part = PARTS,
-                (Who::Unknown, _) if !self.has_unknown => continue,
-                (Who::Unknown, _) => {
+                Who::Device => match persons.next() {
+                    Some(person) => head.key = person,
+                    None => first_part = PARTS,
+                },
+                Who::Unknown if !self.has_unknown => continue,
+                Who::Unknown => {
                     self.unknown_runs += 1;
                     head.key = Key::of_bytes(&(!self.unknown_runs).to_le_bytes());
                 }
             }
-            let events = &events[..head.events * format.event_bytes];
-            let out = (self.parts).space(first_part + head.key.part(), START_BYTES + events.len());
-            head.write(out);
-            out.extend_from_slice(&number.to_le_bytes());
-            out.extend_from_slice(events);
+            if let Some(numbers) = &numbers {
+                kept.clear();
+                for at in 0..std::mem::take(&mut head.events) {
+                    let event = &events[at * format.event_bytes..];
+                    if let Some(kind) = numbers[format.read(event).kind as usize] {
+                        format.copy(event, kind, &mut kept);
+                        head.events += 1;
+                    }
+                }
+                events = &kept;
+            }
+            if head.events > 0 {
+                let events = &events[..head.events * format.event_bytes];
+                let out =
+                    (self.parts).space(first_part + head.key.part(), START_BYTES + events.len());
+                head.write(out);
+                out.extend_from_slice(&number.to_le_bytes());
+                out.extend_from_slice(events);
+            }
         }
         self.parts.other_bytes += 2 * size_of::<Origin>() + size_of_val(&kinds[..]);
         self.origins.push(Origin {
@@ -274,6 +298,23 @@ impl Timeline {
             });
         }
     }
+}
+
+/// If a pack has many kinds and most are unwanted, as among traits: the others, and the new number of each.
+fn without_unwanted(mut kinds: Vec<Kind>) -> (Vec<Kind>, Option<Vec<Option<u32>>>) {
+    const FEW: usize = 16;
+    let is_wanted = |kind: &Kind| kind.role != Role::Unwanted;
+    if kinds.len() <= FEW + 2 * kinds.iter().filter(|kind| is_wanted(kind)).count() {
+        return (kinds, None);
+    }
+    let mut next = 0..;
+    let numbers = kinds
+        .iter()
+        .map(|kind| is_wanted(kind).then(|| next.next())?);
+    let numbers = numbers.collect();
+    kinds.retain(is_wanted);
+    kinds.shrink_to_fit();
+    (kinds, Some(numbers))
 }
 
 #[inline]

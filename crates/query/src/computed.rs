@@ -34,6 +34,7 @@ pub(crate) use deferred::DeferredLinks;
 pub use needs::Needs;
 use person_id::{Resolver, scanned};
 use person_table::PersonTable;
+pub(crate) use person_table::with_used_traits;
 
 pub(crate) const PERSON_ID: &str = "person_id";
 pub(crate) const PERSON: &str = "person";

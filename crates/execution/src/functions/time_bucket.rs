@@ -2,6 +2,7 @@
 //!
 //! Without the last argument, the zone is that of the timestamp.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use arrow::array::{Array as _, AsArray as _, TimestampMicrosecondArray};
@@ -75,8 +76,34 @@ impl ScalarUDFImpl for TimeBucket {
         let Some(zone) = Zone::from_name(&name) else {
             return exec_err!("time_bucket: the zone is {}, not {name:?}", Zone::FORM);
         };
-        map_times(times, |at| Some(Calendar { grain, zone }.floor(at)))
+        let (calendar, seen) = (Calendar { grain, zone }, RefCell::default());
+        match zone == Zone::UTC {
+            true => map_times(times, |at| Some(calendar.floor(at))),
+            false => map_times(times, |at| {
+                Some(floor(calendar, &mut seen.borrow_mut(), at))
+            }),
+        }
     }
+}
+
+/// A time between two others of one bucket needs no rules of a zone. `seen` has the least and the greatest
+/// time of each bucket, and its start, in order.
+fn floor(calendar: Calendar, seen: &mut Vec<[i64; 3]>, at: i64) -> i64 {
+    const BUCKETS_MAX: usize = 512;
+    let next = seen.partition_point(|[least, ..]| *least <= at);
+    let before = next.checked_sub(1).map(|before| seen[before]);
+    if let Some([.., start]) = before.filter(|[_, greatest, _]| at <= *greatest) {
+        return start;
+    }
+    let start = calendar.floor(at);
+    if before.is_some_and(|[.., own]| own == start) {
+        seen[next - 1][1] = at;
+    } else if seen.get(next).is_some_and(|[.., own]| *own == start) {
+        seen[next][0] = at;
+    } else if seen.len() < BUCKETS_MAX {
+        seen.insert(next, [at, at, start]);
+    }
+    start
 }
 
 fn in_microseconds(time: &DataType) -> DataType {
@@ -102,4 +129,29 @@ pub(crate) fn map_times(
             };
         Ok(Arc::new(rounded.with_data_type(times.data_type().clone())))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn times_in_any_order_have_the_buckets_of_their_calendar() {
+        let mut random = fastrand::Rng::with_seed(1);
+        // Around the end of summer time in 2026.
+        let middle_us = 1_792_890_000_000_000_i64;
+        for name in ["Europe/Berlin", "Asia/Kolkata", "America/Santiago"] {
+            for grain in ["minute", "hour", "day", "week", "month"] {
+                let (grain, zone) = (
+                    Grain::from_name(grain).unwrap(),
+                    Zone::from_name(name).unwrap(),
+                );
+                let (calendar, mut seen) = (Calendar { grain, zone }, Vec::new());
+                for _ in 0..2_000 {
+                    let at = middle_us + (random.i64(..) >> random.u8(18..34));
+                    assert_eq!(floor(calendar, &mut seen, at), calendar.floor(at));
+                }
+            }
+        }
+    }
 }

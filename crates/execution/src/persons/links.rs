@@ -129,6 +129,14 @@ impl Links {
         owner.map_or(anonymous, |owner| Key::of(owner.user(&self.users)))
     }
 
+    /// The same for many. In short loops, their cache misses overlap.
+    pub(crate) fn replace(&self, anonymous: &mut [Key]) {
+        let owned = |(at, key): (usize, &Key)| Some((at, *self.owners.get(key)?));
+        for (at, owner) in Vec::from_iter(anonymous.iter().enumerate().filter_map(owned)) {
+            anonymous[at] = Key::of(owner.user(&self.users));
+        }
+    }
+
     /// The person of each row.
     pub fn persons<'a>(
         &'a self,

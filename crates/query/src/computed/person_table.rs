@@ -10,9 +10,13 @@ use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::catalog::streaming::StreamingTable;
 use datafusion::catalog::{Session, TableProvider};
-use datafusion::common::{DataFusionError, Result};
+use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
+use datafusion::common::{DataFusionError, Result, ScalarValue};
+use datafusion::datasource::{provider_as_source, source_as_provider};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::logical_expr::{Expr, TableProviderFilterPushDown, TableType};
+use datafusion::logical_expr::{
+    Expr, LogicalPlan, TableProviderFilterPushDown, TableScan, TableType,
+};
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::streaming::PartitionStream;
 use futures::{TryStreamExt as _, stream};
@@ -30,7 +34,7 @@ use crate::plans::Plan;
 use crate::runtime::Scope;
 use crate::scan::events::Events;
 use crate::timelines::{Timeline, Wanted};
-use crate::{Engine, Progress, QueryError};
+use crate::{Engine, Progress, QueryError, keys_first};
 
 const TRAITS: &str = "traits";
 const DEVICES: &str = "anonymous_ids";
@@ -42,10 +46,12 @@ pub(super) struct PersonTable {
     engine: Engine,
     events: Events,
     schema: SchemaRef,
-    /// If it is set, the table has only the persons with such traits.
-    keys: Option<Keys>,
+    /// Whether it has only the persons with traits.
+    is_of_traits: bool,
     /// Whether the statement wants only users.
     is_of_users: bool,
+    /// The traits that it reads.
+    traits: Keys,
 }
 
 impl PersonTable {
@@ -76,7 +82,8 @@ impl PersonTable {
             engine: engine.watched(Progress::default()),
             events,
             schema: Arc::new(Schema::new(fields)),
-            keys,
+            is_of_traits: keys.is_some(),
+            traits: keys.unwrap_or(Keys::All),
             is_of_users: false,
         }
     }
@@ -87,7 +94,7 @@ impl PersonTable {
 
     fn inputs(&self, all: &Packings) -> Result<Vec<Input>> {
         let mut inputs = Vec::new();
-        if self.keys.is_none() {
+        if !self.is_of_traits {
             let others = (!has_product_type()).and(has_id());
             let others = all.rows(
                 &all.scan,
@@ -97,7 +104,7 @@ impl PersonTable {
             )?;
             inputs.extend([all.product(None, None)?, others].map(|one| (one, Meaning::Counted)));
         }
-        if self.keys.is_some() || self.has(TRAITS) {
+        if self.is_of_traits || self.has(TRAITS) {
             inputs.push((all.traits()?, Meaning::Traits));
         }
         if self.has(PERSON_ID) || self.has(DEVICES) {
@@ -120,7 +127,7 @@ impl PersonTable {
         let actors = Actors {
             are_persons: true,
             has_unknown: false,
-            traits: self.keys.clone().unwrap_or(Keys::All),
+            traits: self.traits.clone(),
         };
         let reading = Box::pin(Reading::new(&all, actors, context.memory_pool())).await;
         let mut reading = reading.map_err(passed_on)?;
@@ -145,6 +152,71 @@ impl PersonTable {
         );
         Ok(has_more.map_err(passed_on)?.then_some(batch?))
     }
+}
+
+/// Lets the table `persons` read only the traits that an optimized plan names, if it takes nothing but paths of them.
+pub(crate) fn with_used_traits(plan: LogicalPlan) -> Result<LogicalPlan> {
+    let changed = plan.transform_up(|node| {
+        let is_reader = matches!(node, LogicalPlan::Projection(_) | LogicalPlan::Aggregate(_));
+        let (mut below, mut path, mut exprs) = (&node, Vec::new(), Vec::new());
+        while is_reader
+            && (path.is_empty()
+                || matches!(
+                    below,
+                    LogicalPlan::Filter(_) | LogicalPlan::SubqueryAlias(_)
+                ))
+        {
+            exprs.push(below);
+            below = below.inputs()[0];
+            path.push(0);
+        }
+        let LogicalPlan::TableScan(scan) = below else {
+            return Ok(Transformed::no(node));
+        };
+        let table = source_as_provider(&scan.source).ok().filter(|_| is_reader);
+        let table = table.and_then(|table| table.downcast_ref::<PersonTable>().cloned());
+        let Some(mut table) = table.filter(|table| !table.is_of_traits) else {
+            return Ok(Transformed::no(node));
+        };
+        table.traits = Keys::default();
+        for expr in exprs.into_iter().flat_map(LogicalPlan::expressions) {
+            add_traits(&expr, &mut table.traits)?;
+        }
+        let scan = LogicalPlan::TableScan(TableScan {
+            source: provider_as_source(Arc::new(table)),
+            ..scan.clone()
+        });
+        keys_first::changed(node, &path, &|_| Ok(scan.clone())).map(Transformed::yes)
+    });
+    Ok(changed?.data)
+}
+
+fn add_traits(expr: &Expr, keys: &mut Keys) -> Result<()> {
+    let is_traits = |part: &Expr| {
+        part.try_as_col()
+            .is_some_and(|column| column.name() == TRAITS)
+    };
+    let visited = expr.apply(|part| {
+        if let Expr::ScalarFunction(call) = part
+            && matches!(call.name(), "json_get" | "json_number")
+            && let [json, path] = &call.args[..]
+            && let Some(Some(path)) = path.as_literal().and_then(ScalarValue::try_as_str)
+            && is_traits(json)
+        {
+            keys.add(path.split('.').next().unwrap_or_default());
+            return Ok(TreeNodeRecursion::Jump);
+        }
+        if is_traits(part)
+            || matches!(
+                part,
+                Expr::ScalarSubquery(_) | Expr::InSubquery(_) | Expr::Exists(_)
+            )
+        {
+            *keys = Keys::All;
+        }
+        Ok(TreeNodeRecursion::Continue)
+    });
+    visited.map(drop)
 }
 
 /// The errors after which a query starts again keep their kind.

@@ -22,7 +22,7 @@ use watershed_schema::TenantId;
 
 use super::opaque::without_storage;
 use super::request::Request;
-use crate::computed::numbered;
+use crate::computed::{numbered, with_used_traits};
 use crate::runtime::Scope;
 use crate::search::{self, Shape};
 use crate::session::{Executable, Planner};
@@ -55,6 +55,7 @@ pub(super) async fn execute(
         }
         _ => {
             let (planner, plan) = Planner::optimize(query).map_err(failed)?;
+            let plan = with_used_traits(plan).map_err(failed)?;
             let (plan, is_by_person) = Box::pin(numbered::apply(engine, plan))
                 .await
                 .map_err(failed)?;

@@ -62,7 +62,7 @@ struct Arrival {
 #[derive(Default)]
 pub(super) struct Subjects {
     /// By the hash of the id.
-    numbers: HashMap<u64, u32>,
+    by_id: HashMap<u64, Subject>,
     /// In the order of their arrival.
     all: Vec<Subject>,
     pub(super) left: u64,
@@ -103,7 +103,7 @@ impl Subjects {
                 });
             }
             // The curve and the subjects are made beside them.
-            Ok(all.capacity() * size_of::<Arrival>() + all.len() * 48)
+            Ok(all.capacity() * size_of::<Arrival>() + all.len() * 80)
         };
         let (_, counts) = source.follow(funnel.selection(source)?, &mut take).await?;
         watershed_memory::request::compute(|| subjects.weigh(all));
@@ -135,11 +135,9 @@ impl Subjects {
                 weight: weight.expect("invariant: a weight is at most 1"),
             };
             place.add_to(&mut self.sizes);
-            self.numbers.insert(one.hash, number);
-            self.all.push(Subject {
-                place,
-                reached_us: one.reached_us,
-            });
+            let reached_us = one.reached_us;
+            self.by_id.insert(one.hash, Subject { place, reached_us });
+            self.all.push(Subject { place, reached_us });
         }
         self.all.shrink_to_fit();
         let took = watches().filter_map(|one| one.took_us);
@@ -153,13 +151,11 @@ impl Subjects {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.numbers.allocation_size() + size_of_val(&self.all[..])
+        self.by_id.allocation_size() + size_of_val(&self.all[..])
     }
 
     pub(super) fn find(&self, id: Option<&str>) -> Option<Subject> {
-        self.numbers
-            .get(&Key::of(id?).short())
-            .map(|number| self.get(*number))
+        self.by_id.get(&Key::of(id?).short()).copied()
     }
 
     pub(super) fn get(&self, number: u32) -> Subject {

@@ -67,6 +67,11 @@ fn add_among(batch: &mut BatchBuilder, tenant: &str, n: i64, devices: u16) {
                 _ => row.str(Column::AnonymousId, &format!("d{device}")),
             }
             match name {
+                "identify" if device % 3 == 0 => {
+                    let own =
+                        json!({ "plan": plan, "email": format!("{device}@{tenant}"), "n": n });
+                    row.json(Column::Traits, &own.to_string());
+                }
                 "identify" => row.json(Column::Traits, traits),
                 "alias" => row.json(
                     Column::Data,
@@ -139,7 +144,9 @@ fn question(random: &mut Rng, kind: &str) -> Value {
     request
 }
 
-const STATEMENTS: [&str; 5] = [
+const STATEMENTS: [&str; 7] = [
+    "SELECT traits.seats, count(traits) AS n FROM persons p WHERE p.traits.plan = 'pro' GROUP BY 1 ORDER BY 1",
+    "SELECT json_get(c, 'plan') AS plan, count(c) AS n FROM persons p(a, b, c, d, e, f, g) GROUP BY 1 ORDER BY 1",
     "SELECT person_id, traits, events FROM persons WHERE is_identified ORDER BY 1",
     "SELECT count(*) AS n FROM persons WHERE NOT is_identified",
     "SELECT * EXCEPT (anonymous_ids), array_sort(anonymous_ids) AS ids FROM persons ORDER BY 1",
