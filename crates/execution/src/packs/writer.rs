@@ -205,7 +205,7 @@ impl Format {
                 (*least, *greatest) = (number.min(*least), number.max(*greatest));
             }
         }
-        // A reader may number the kinds anew.
+        // A reader may give the kinds other numbers.
         bounds[3].0 = 0;
         let fields = bounds.map(|(least, greatest)| {
             let spare_bits = greatest.abs_diff(least).leading_zeros();

@@ -119,7 +119,7 @@ fn rebuilt(mut plan: LogicalPlan, above: &[&LogicalPlan]) -> Option<(usize, Logi
     None
 }
 
-/// What an expression gives, unless a number would change that in another way.
+/// The content of an expression, unless a number would change that in another way.
 fn content(expr: &Expr, schema: &DFSchema, held: &[Held]) -> Option<Held> {
     match expr {
         Expr::Column(column) => return held.get(schema.maybe_index_of_column(column)?).copied(),

@@ -73,8 +73,9 @@ pub(super) async fn count(
     let as_text = |value| datafusion::logical_expr::cast(value, arrow::datatypes::DataType::Utf8);
     let details = SIGNAL.map(column).into_iter().chain([is_error, is_slow]);
     let texts = Vec::from_iter(ids(funnel).into_iter().chain(details.map(as_text)));
-    let has_id = (ids(funnel).into_iter().map(Expr::is_not_null)).fold(lit(false), Expr::or);
-    let is_owned = has_id.and(subjects.times(SKEW_US, subjects.followed_us));
+    // The trace comes first, because most have one and it needs no lookup.
+    let has_id = (ids(funnel).into_iter().map(Expr::is_not_null)).rfold(lit(false), Expr::or);
+    let is_followed = subjects.times(SKEW_US, subjects.followed_us);
 
     let (mut names, mut versions) = (Values::new(), Values::new());
     let take = |event: &Event<'_>| {
@@ -86,7 +87,7 @@ pub(super) async fn count(
         }
         0
     };
-    let is_signal = is_signal.and(is_owned.clone());
+    let is_signal = is_signal.and(has_id).and(is_followed.clone());
     let kept = scans.kept(is_signal, texts.clone(), take).await?;
     let mut releases = Releases::of(subjects, scans).await?;
     releases.versions().for_each(|one| versions.add(one));
@@ -127,7 +128,7 @@ pub(super) async fn count(
         }
         releases.bytes() - before
     };
-    (scans.events(is_call.and(is_owned), texts[..CALL_TEXTS].to_vec(), take)).await?;
+    (scans.events(is_call.and(is_followed), texts[..CALL_TEXTS].to_vec(), take)).await?;
     let signals = within.into_iter().flat_map(Signals::finish);
     Ok(Met {
         features: signals.chain(releases.finish(subjects)).collect(),
