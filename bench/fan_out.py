@@ -36,8 +36,8 @@ Publish = Callable[[list[dict[str, Any]]], object]
 
 
 def event(number: int) -> dict[str, Any]:
-    properties = {"room": f"r{number}", "text": MARK}
-    return {"event_type": "track", "event_name": "said", "actor_id": f"u{number}", "properties": properties}
+    properties = {"board": f"r{number}", "text": MARK}
+    return {"event_type": "track", "event_name": "posted", "actor_id": f"u{number}", "properties": properties}
 
 
 def publisher(node: Server, tenant: str = "default") -> Publish:
@@ -72,7 +72,7 @@ def own(binary: str, count: int) -> Report:
     report = {"without_subscribers": cost_ms("ws", "")}
     for protocol in ["ws", "grpc"]:
         report[f"user_{protocol}"] = cost_ms(protocol, "actor_id = 'u{}'")
-        report[f"room_{protocol}"] = cost_ms(protocol, "properties.room = 'r{}'")
+        report[f"board_{protocol}"] = cost_ms(protocol, "properties.board = 'r{}'")
     return {"cpu_ms_per_event": report}
 
 
@@ -95,7 +95,7 @@ def nats(count: int) -> Report:
 
                 def publish(events: list[dict[str, Any]]) -> None:
                     texts = [json.dumps(one).encode() for one in events]
-                    sender.sendall(b"".join(b"PUB said %d\r\n%s\r\n" % (len(text), text) for text in texts))
+                    sender.sendall(b"".join(b"PUB posted %d\r\n%s\r\n" % (len(text), text) for text in texts))
 
                 return deliveries(server, crowd, publish, count)
 
@@ -103,7 +103,7 @@ def nats(count: int) -> Report:
 def topic(binary: str, count: int) -> Report:
     report = {"nats": nats(count)}
     for protocol in ["ws", "grpc"]:
-        with subscribed(binary, protocol, [{"topic": "track.said"}] * count) as (node, crowd):
+        with subscribed(binary, protocol, [{"topic": "track.posted"}] * count) as (node, crowd):
             report[protocol] = deliveries(node, crowd, publisher(node), count)
     return {"cpu_us_per_delivery": report}
 
@@ -130,7 +130,7 @@ def write_p99_ms(server: Server, seconds: int) -> float:
 
 
 def neighbour(binary: str, count: int) -> Report:
-    with subscribed(binary, "ws", [{"topic": "track.said"}] * count) as (node, crowd), ProcessPoolExecutor(1) as other:
+    with subscribed(binary, "ws", [{"topic": "track.posted"}] * count) as (node, crowd), ProcessPoolExecutor(1) as other:
         report = {"without_deliveries": other.submit(write_p99_ms, node, 10).result()}
         writing = other.submit(write_p99_ms, node, 10)
         requests = [[0], list(range(BATCH))] * 5

@@ -58,7 +58,7 @@ class WebSocket:
 
     def subscribe(self) -> bytes:
         if self.is_nats:
-            return bytes(self.protocol.send(BytesMessage(b'CONNECT {"verbose":false}\r\nSUB said 1\r\nPING\r\n')))
+            return bytes(self.protocol.send(BytesMessage(b'CONNECT {"verbose":false}\r\nSUB posted 1\r\nPING\r\n')))
         topics = [self.wanted.pop("topic")] if "topic" in self.wanted else []
         command = {"type": "subscribe", "topics": topics, "filter": {"where": self.wanted.pop("where", "")}}
         return bytes(self.protocol.send(TextMessage(dumps(command | self.wanted))))

@@ -4,6 +4,7 @@ mod analytics;
 mod dashboards;
 mod dashboards_access;
 mod error_statuses;
+mod fan_out;
 mod flight;
 mod jaeger;
 mod keyed;

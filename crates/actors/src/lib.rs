@@ -39,6 +39,9 @@ pub use shard::peers::{Alone, Method, PeerRequest, Peers};
 pub use shard::replica::{AppendError, Appended, Erased, Page, ReadError, Replica};
 pub use shard::{ShardHandle, StaleReplica};
 pub use shard::{recovery, salvage, seed};
-pub use subscriber::{Course, Cursor, Filter, FilterError, OnLag, Pages, Step, Subscriber};
+pub use subscriber::{
+    Course, Cursor, Deletions, Filter, FilterError, Key, OnLag, Pages, ResultName, Results, Step,
+    Subscriber, Turn, count_work,
+};
 pub use watershed_cluster::Threshold;
 pub use watershed_cluster::{Layout, Routing};

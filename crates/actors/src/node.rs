@@ -419,6 +419,11 @@ impl Node {
         )
     }
 
+    /// A turn among the streams of a tenant, and the future that it completes.
+    pub fn turn(&self, tenant: TenantId) -> (crate::Turn, impl Future<Output = ()> + use<>) {
+        self.inner.hub.turn(tenant)
+    }
+
     /// Finishes what is in flight and ends every actor; what is committed and not archived stays in the log.
     #[boxed]
     pub async fn stop(&self) {

@@ -7,10 +7,14 @@
 //! tenant's events is in a new shard.
 
 mod by_shard;
+mod deletions;
 mod filter;
 mod hub;
 mod index;
 mod pages;
+mod results;
+mod skip;
+mod turns;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,9 +25,12 @@ use watershed_schema::proto::GapReason;
 use watershed_schema::{EventBatch, Seq, ShardId, TenantId};
 use watershed_supervision::boxed;
 
-pub use filter::{Filter, FilterError};
+pub use deletions::Deletions;
+pub use filter::{Filter, FilterError, Key};
 pub(crate) use hub::Hub;
 pub use pages::Pages;
+pub use results::{ResultName, Results};
+pub use turns::Turn;
 
 use crate::control::shards::Shards;
 use crate::shard::ShardHandle;
@@ -32,6 +39,8 @@ use hub::{Sleeper, SleeperPosition};
 
 /// The number of events skipped during a sleep at which the consumer gets an empty step.
 const PASSED_OVER_MAX: u64 = 10_000;
+/// A stream that is further behind looks up its next event.
+const SKIP_BEHIND: u64 = 256;
 
 /// The position of a stream in a shard: the next event that it has not seen.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -120,6 +129,8 @@ pub struct Subscriber {
     place: Option<SleeperPosition>,
     /// Ranges that were skipped during a sleep.
     passed: VecDeque<Step>,
+    /// Whether it has waited for its turn since it last read a page.
+    has_turn: bool,
 }
 
 struct Follow {
@@ -127,6 +138,11 @@ struct Follow {
     next: Seq,
     /// The last deletion that its steps take into account.
     erased: Erased,
+}
+
+/// Counts a piece of the work of streams.
+pub fn count_work(kind: &'static str) {
+    metrics::counter!("watershed_streams_work_total", "kind" => kind).increment(1);
 }
 
 impl Subscriber {
@@ -152,6 +168,7 @@ impl Subscriber {
             follows: VecDeque::new(),
             place: None,
             passed: VecDeque::new(),
+            has_turn: false,
         };
         subscriber.follow(course);
         subscriber
@@ -179,6 +196,12 @@ impl Subscriber {
     #[must_use]
     pub fn tenant(&self) -> &TenantId {
         &self.tenant
+    }
+
+    /// Waits behind the other streams that have work.
+    #[boxed]
+    pub async fn take_turn(&self) {
+        self.hub.turns.wait(&self.tenant).await;
     }
 
     /// Its position in each shard.
@@ -289,14 +312,11 @@ impl Subscriber {
             generation: self.generation,
             wake,
         };
-        let place = self
-            .place
-            .get_or_insert_with(|| self.hub.place(self.tenant.clone()));
-        if !Box::pin(place.sleep(sleeper)).await? {
-            tokio::task::yield_now().await;
-            return Ok(());
-        }
+        let place = || (self.hub).place(self.tenant.clone(), Arc::clone(&self.filter));
+        self.place.get_or_insert_with(place).sleep(sleeper);
         let cursors = woken.await.map_err(|_gone| ReadError::Stopped)?;
+        self.has_turn = true;
+        count_work("wake");
         for cursor in cursors {
             self.move_on(&cursor);
         }
@@ -363,7 +383,7 @@ impl Subscriber {
                 to: follow.erased.below,
             },
             // Boxed, to keep the future of a sleeping stream small.
-            OnLag::CatchUp | OnLag::Drop { .. } => Box::pin(self.read(index)).await?,
+            OnLag::CatchUp | OnLag::Drop { .. } => Box::pin(self.read(index, end)).await?,
         };
         // A page may reach beyond lost events, a cut, or a fence that came meanwhile.
         if let Step::Events { to, .. } | Step::Trimmed { to, .. } = &mut step {
@@ -379,7 +399,32 @@ impl Subscriber {
     }
 
     /// Waits for memory for as long as it takes: the log is the buffer.
-    async fn read(&mut self, index: usize) -> Result<Step, ReadError> {
+    async fn read(&mut self, index: usize, end: Seq) -> Result<Step, ReadError> {
+        let was_woken = std::mem::take(&mut self.has_turn);
+        if !was_woken {
+            self.hub.turns.wait(&self.tenant).await;
+        }
+        let Follow {
+            shard, next: from, ..
+        } = &self.follows[index];
+        if !was_woken && end.0 - from.0 > SKIP_BEHIND {
+            for key in self.filter.rare_keys() {
+                let to = self
+                    .pages
+                    .skip(shard, &self.tenant, &key, *from)
+                    .await
+                    .min(end);
+                if to > *from {
+                    return Ok(Step::Events {
+                        shard: shard.id(),
+                        from: *from,
+                        to,
+                        blocks: Vec::new(),
+                    });
+                }
+            }
+        }
+        count_work("page");
         while let Err(exhausted) = self
             .memory
             .grow_within(pages::PAGE_BYTES_MAX, 60 * BRIEF_WAIT)

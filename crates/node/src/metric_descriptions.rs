@@ -224,6 +224,8 @@ describe! {
     watershed_snapshots_expired_total: counter;
     /// Open subscriptions and live queries.
     watershed_streams_open: gauge;
+    /// The work of streams. `kind`: wake, page (read from the log), condition, encoding, window (events added to a live query).
+    watershed_streams_work_total: counter by kind;
     /// Failed TLS handshakes on the client ports.
     watershed_tls_handshake_failures_total: counter;
     /// 1 while replaced TLS files are unusable and the previous ones stay in effect.

@@ -1,6 +1,7 @@
 //! A `WHERE` condition over one event: compiled once, evaluated on rows as they arrive.
 
 mod needs;
+mod operand;
 mod set;
 
 use std::collections::BTreeSet;
@@ -27,6 +28,7 @@ use crate::runtime::{Scope, check_cancelled};
 use crate::semantics::ids;
 use crate::sql::guard;
 use crate::{computed, session};
+pub use operand::Operand;
 pub use set::Conditions;
 
 /// Longest text of a condition, bytes.
@@ -42,7 +44,9 @@ pub struct Condition {
     columns: Vec<Column>,
     expression: Arc<dyn PhysicalExpr>,
     needs: Vec<(Column, BTreeSet<String>)>,
+    operands: Vec<Operand>,
     is_cheap: bool,
+    is_volatile: bool,
     batch_rows: usize,
     _memory: Arc<Reservation>,
 }
@@ -89,19 +93,18 @@ impl Condition {
                     .analyzer()
                     .execute_and_check(filter, state.config_options(), |_, _| {})?;
             let is_cheap = is_cheap(&with_ids.data)?;
-            let checked = filter
-                .expressions()
-                .remove(0)
-                .transform_up(|part| match part {
-                    Expr::Column(_) if !is_cheap => {
-                        Ok(Transformed::yes(Internal::Counted.of(part)))
-                    }
-                    _ => coalesce_as_case(part),
-                })?;
+            let analyzed = filter.expressions().remove(0);
+            let operands = Operand::all(&analyzed, &schema, &state)?;
+            let checked = analyzed.transform_up(|part| match part {
+                Expr::Column(_) if !is_cheap => Ok(Transformed::yes(Internal::Counted.of(part))),
+                _ => coalesce_as_case(part),
+            })?;
             Ok(Self {
                 columns,
                 expression: state.create_physical_expr(checked.data, &schema)?,
-                needs: needs::of(&with_ids.data),
+                needs: Vec::from_iter(needs::of(&with_ids.data, &mut needs::filtered)),
+                operands,
+                is_volatile: with_ids.data.is_volatile(),
                 is_cheap,
                 batch_rows: batch_size::of(&filter)?.min(batch_size::WIDE_ROWS),
                 _memory: Arc::new(memory),
@@ -118,6 +121,18 @@ impl Condition {
     #[must_use]
     pub fn needs(&self) -> &[(Column, BTreeSet<String>)] {
         &self.needs
+    }
+
+    /// The same for other columns and for JSON paths.
+    #[must_use]
+    pub fn operands(&self) -> &[Operand] {
+        &self.operands
+    }
+
+    /// Whether it may give another result for the same event.
+    #[must_use]
+    pub fn is_volatile(&self) -> bool {
+        self.is_volatile
     }
 
     /// Whether it is a few comparisons, which take less time than a change of threads. Others, and

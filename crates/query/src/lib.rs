@@ -47,7 +47,7 @@ use watershed_execution::{
 pub use ahead::{Settled, WorkAhead};
 pub use analysis::json_paths::JsonPathsRequest;
 pub use analysis::range::time_bounds;
-pub use condition::{Condition, Conditions};
+pub use condition::{Condition, Conditions, Operand};
 pub use engine::{Engine, Limits, Watch};
 pub use error::{ErrorKind, QueryError, SearchIncomplete};
 pub use frame::Frame;

@@ -64,7 +64,7 @@ impl Subscriptions {
     #[boxed]
     pub async fn live(&self, request: LiveRequest) -> Result<LiveQuery, Refusal> {
         let opened = Box::pin(self.streams().live(self.tenant.clone(), request)).await;
-        let mut live = opened.map_err(|error| self.refusal(error))?;
+        let live = opened.map_err(|error| self.refusal(error))?;
         let (late, lost) = live.counts();
         Ok(LiveQuery {
             late,

@@ -1,6 +1,7 @@
 //! Messages as JSON, for WebSockets and server-sent events.
 
 use std::fmt::Write as _;
+use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -16,9 +17,14 @@ use crate::message::{Content, Events, Message};
 const EVENTS_BYTES_MAX: usize = 64 << 10;
 
 /// The member `events` of a JSON message.
-pub struct JsonEvents(String);
+#[derive(Clone)]
+pub struct JsonEvents(Arc<str>);
 
 impl Events for JsonEvents {
+    fn bytes(&self) -> usize {
+        self.0.len()
+    }
+
     fn encode(shard: ShardId, found: &[Found]) -> Result<(Self, usize), StreamError> {
         let (mut out, mut count) = ("\"events\":[".to_owned(), 0);
         for (_, seq, row) in found.iter().flat_map(|one| one.rows(shard)) {
@@ -34,7 +40,7 @@ impl Events for JsonEvents {
             count += 1;
         }
         out.push_str("],");
-        Ok((Self(out), count))
+        Ok((Self(out.into()), count))
     }
 }
 
@@ -43,7 +49,7 @@ pub struct JsonMessage {
     /// The value of `type`.
     pub kind: &'static str,
     /// The members of this type, each followed by a comma.
-    pub members: String,
+    pub members: Arc<str>,
     /// Resumes after this message.
     pub token: Vec<u8>,
 }
@@ -53,7 +59,7 @@ impl JsonMessage {
     #[must_use]
     pub fn of(Message { content, token }: Message<JsonEvents>) -> Self {
         let (kind, members) = match content {
-            Content::Subscribed { .. } => ("subscribed", String::new()),
+            Content::Subscribed { .. } => ("subscribed", Arc::default()),
             Content::Events { events, .. } => ("events", events.0),
             Content::Gap {
                 shard,
@@ -66,7 +72,7 @@ impl JsonMessage {
                     "gap",
                     format!(
                         "\"shard\":{shard},\"from_seq\":{from},\"to_seq\":{to},\"reason\":\"{reason}\","
-                    ),
+                    ).into(),
                 )
             }
         };
@@ -88,7 +94,7 @@ impl JsonMessage {
         }
         [
             &head,
-            &self.members,
+            &*self.members,
             "\"token\":\"",
             &token_text(&self.token),
             "\"}",

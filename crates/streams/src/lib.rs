@@ -5,8 +5,10 @@
 //!
 //! An idle stream holds little memory, because its rare work is in boxed futures. `=` and `IN` in a
 //! SQL condition narrow the filter, so that the hub's index finds the subscription; the condition
-//! itself still decides.
+//! itself still decides. Equal subscriptions share their compiled filter, and the results of their work.
 
+mod compile;
+mod equal;
 mod error;
 mod history;
 mod interruptions;
@@ -27,14 +29,15 @@ use futures::stream::{self, Stream as FuturesStream};
 use prost::Message as _;
 use tokio_util::sync::CancellationToken;
 use watershed_actors::priority::PRIORITY;
-use watershed_actors::{Cursor, Filter, Node, OnLag, Pages, ReadError, Step, Subscriber};
+use watershed_actors::{Cursor, Node, OnLag, Pages, ReadError, Step, Subscriber, count_work};
 use watershed_memory::{MemoryBudget, Purpose, Reservation};
-use watershed_query::{Condition, Engine};
+use watershed_query::Engine;
 use watershed_schema::proto::subscribe_request::Start;
 use watershed_schema::{Seq, ShardId, TenantId, proto};
 use watershed_supervision::boxed;
 use xxhash_rust::xxh3::xxh3_64;
 
+use equal::{Equal, Held};
 use history::LakeReader;
 use interruptions::{Interruptions, Source};
 use limits::{Slot, Slots};
@@ -47,7 +50,7 @@ use token::Tokens;
 pub use error::StreamError;
 pub use json::{JsonEvents, JsonMessage, token_of, token_text};
 pub use limits::Limits;
-pub use live::{Live, LiveRequest, LiveUpdate};
+pub use live::{LiveMember, LiveRequest, LiveUpdate};
 pub use matching::Found;
 pub use message::{CONTENT_BYTES_MAX, Events, Message};
 pub use protobuf::ProtobufEvents;
@@ -74,13 +77,15 @@ pub struct Streams {
     slots: Slots,
     pages: Pages,
     engine: Engine,
+    filters: Equal<Wanted>,
+    live_queries: Equal<live::Group>,
 }
 
 /// An open subscription.
 pub struct Stream {
     subscriber: Subscriber,
     history: LakeReader,
-    wanted: Arc<Wanted>,
+    wanted: Arc<Held<Wanted>>,
     engine: Engine,
     filter_hash: u64,
     tokens: Tokens,
@@ -94,7 +99,7 @@ pub struct Stream {
     replayed: usize,
     node: Node,
     pages: Pages,
-    /// A live query gives it up before it starts again.
+    /// That of a live query belongs to its subscriber.
     slot: Option<Slot>,
     _memory: Reservation,
 }
@@ -126,6 +131,8 @@ impl Streams {
             slots: Slots::new(limits),
             pages: Pages::new(engine.memory().clone()),
             engine,
+            filters: Equal::default(),
+            live_queries: Equal::default(),
         }
     }
 
@@ -185,14 +192,9 @@ impl Streams {
         let wanted = request.filter.unwrap_or_default();
         let bytes = IDLE_BYTES + FILTER_FACTOR * wanted.encoded_len();
         let memory = self.memory().reserve(Purpose::Stream, bytes).await?;
-        let filter =
-            Filter::new(&wanted).map_err(|error| StreamError::Invalid(error.to_string()))?;
-        let condition = condition(&self.engine, wanted.where_sql.clone()).await?;
-        let needs = condition
-            .iter()
-            .flat_map(|condition| condition.needs().iter().cloned());
-        let filter = Arc::new(filter.narrowed(needs));
-        let slot = self.slots.take(&tenant)?;
+        let compiled = self.compiled(&tenant, &wanted).await?;
+        let filter = Arc::clone(&compiled.filter);
+        let slot = is_ordered.then(|| self.slots.take(&tenant)).transpose()?;
         let filter_hash = hash(&tenant, &wanted);
         let resumed = match &request.start {
             Some(Start::ResumeToken(token)) => self.tokens.read(token, filter_hash)?,
@@ -214,13 +216,12 @@ impl Streams {
             self.node
                 .subscribe(&self.pages, tenant, Arc::clone(&filter), on_lag, course);
         let pace = self.limits().pace();
-        let wanted = Arc::new(Wanted { filter, condition });
         let tokens = self.tokens.clone();
         Ok(Stream {
             engine: self.engine.clone(),
             subscriber,
             history,
-            wanted,
+            wanted: compiled,
             filter_hash,
             tokens,
             cursors,
@@ -230,18 +231,10 @@ impl Streams {
             replayed: 0,
             node: self.node.clone(),
             pages: self.pages.clone(),
-            slot: Some(slot),
+            slot,
             _memory: memory,
         })
     }
-}
-
-async fn condition(engine: &Engine, text: String) -> Result<Option<Condition>, StreamError> {
-    if text.is_empty() {
-        return Ok(None);
-    }
-    let compiled = engine.run_stream_step(async move { Condition::compile(&text) });
-    compiled.await.map(Some).map_err(matching::refusal)
 }
 
 /// Binds a resume token to its tenant and request.
@@ -280,7 +273,7 @@ impl Stream {
     /// not begin where the last one ended is a hole.
     async fn message<E: Events>(&mut self) -> Result<Message<E>, StreamError> {
         if let Some(unsent) = self.unsent.take() {
-            self.pages.take_turn().await;
+            self.subscriber.take_turn().await;
             if let Some(message) = self.deliver(unsent).await? {
                 return Ok(message);
             }
@@ -423,7 +416,7 @@ impl Stream {
                 PRIORITY.next_piece().await;
             }
         }
-        let (events, count) = E::encode(shard, &unsent.found)?;
+        let (events, count) = self.encode::<E>(shard, &unsent.found)?;
         let rest = matching::remove_first(&mut unsent.found, count);
         let to = rest.unwrap_or(unsent.to);
         let unsent = rest.map(|_| unsent);
@@ -442,6 +435,26 @@ impl Stream {
             },
             token: self.token(),
         }))
+    }
+
+    /// As [`Events::encode`], once for all streams that get the same events.
+    fn encode<E: Events>(
+        &self,
+        shard: ShardId,
+        found: &[Found],
+    ) -> Result<(E, usize), StreamError> {
+        let results = self.pages.results();
+        let is_shared = !found.is_empty() && self.slot.as_ref().is_some_and(Slot::has_company);
+        let name = is_shared.then(|| matching::name::<E>(results, shard, found, 0));
+        if let Some(known) = name.and_then(|name| results.get(name)) {
+            return Ok(known);
+        }
+        count_work("encoding");
+        let encoded = E::encode(shard, found)?;
+        if let Some(name) = name {
+            results.keep(name, encoded.clone(), encoded.0.bytes());
+        }
+        Ok(encoded)
     }
 
     fn at(&self, shard: ShardId) -> Seq {

@@ -111,6 +111,13 @@ impl Slots {
     }
 }
 
+impl Slot {
+    /// Whether its tenant has other streams.
+    pub(super) fn has_company(&self) -> bool {
+        (self.slots.0.taken.lock().get(&self.tenant)).is_some_and(|own| *own > 1)
+    }
+}
+
 impl Drop for Slot {
     fn drop(&mut self) {
         let mut taken = self.slots.0.taken.lock();

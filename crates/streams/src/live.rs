@@ -8,6 +8,8 @@
 //! delivered once, with all its events. After a deletion the query resumes from its own token, so that
 //! no window contains deleted events. It does the same when the tenant's shards change.
 
+mod feed;
+mod member;
 mod merge;
 mod place;
 mod queue;
@@ -20,19 +22,18 @@ use std::time::Duration;
 
 use arrow::array::{AsArray as _, RecordBatch};
 use arrow::datatypes::{SchemaRef, TimestampMicrosecondType};
-use futures::StreamExt as _;
-use futures::stream::BoxStream;
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use watershed_actors::now_us;
+use watershed_actors::{count_work, now_us};
 use watershed_memory::Reservation;
 use watershed_query::Windows;
 use watershed_schema::{TenantId, proto};
 
 use crate::error::StreamError;
-use crate::interruptions::Source;
 use crate::token::LivePlace;
 use crate::{PASSED_OVER_MAX, Streams};
+pub(crate) use feed::Group;
+pub use member::LiveMember;
 use merge::{Merge, Merged, Stop};
 use queue::Event;
 
@@ -63,7 +64,7 @@ pub struct LiveUpdate {
 }
 
 /// A live query that runs.
-pub struct Live {
+struct Live {
     streams: Streams,
     tenant: TenantId,
     request: LiveRequest,
@@ -89,19 +90,13 @@ fn micros(duration: Duration) -> i64 {
     i64::try_from(duration.as_micros()).unwrap_or(i64::MAX)
 }
 
-impl Source<LiveUpdate> for Live {
-    fn next(&mut self) -> impl Future<Output = Result<LiveUpdate, StreamError>> + Send {
-        self.rows()
-    }
-}
-
 impl Live {
-    pub fn schema(&self) -> SchemaRef {
+    fn schema(&self) -> SchemaRef {
         self.windows.lock().schema()
     }
 
-    /// A token that resumes after the last update.
-    pub fn token(&mut self) -> Vec<u8> {
+    /// The content of a token that resumes after the last update.
+    fn place(&mut self) -> LivePlace {
         // For a client that resumes, windows that were not sent are still open.
         let start_us = |window: &RecordBatch| {
             window
@@ -111,21 +106,16 @@ impl Live {
         };
         let windows = self.windows.lock();
         let closed_us = self.closed.front().map_or(windows.returned_us(), start_us);
-        let place = LivePlace {
+        LivePlace {
             closed_us,
             late: windows.late(),
             lost: self.merge.lost(),
             shards: self.merge.places(closed_us),
-        };
-        self.streams.tokens.write_live(&place, self.query_hash)
+        }
     }
 
-    /// The updates. The last item is an error.
-    pub fn updates(self, streams: &Streams) -> BoxStream<'static, Result<LiveUpdate, StreamError>> {
-        streams.interruptions.apply(self).boxed()
-    }
-
-    async fn rows(&mut self) -> Result<LiveUpdate, StreamError> {
+    /// The rows of the next update, and the place after it.
+    async fn rows(&mut self) -> Result<(Vec<RecordBatch>, LivePlace), StreamError> {
         while let Err(stop) = self.wait_for_news().await {
             match stop {
                 Stop::Outdated => Box::pin(self.start_again()).await?,
@@ -135,18 +125,12 @@ impl Live {
         // One window per update, so that a client can resume after any window.
         let rows = Vec::from_iter(self.closed.pop_front());
         self.closed_memory.shrink(bytes_of(&rows));
-        let (late, lost) = self.counts();
-        (self.reported, self.reported_positions) = ((late, lost), self.merge.positions());
-        Ok(LiveUpdate {
-            rows,
-            late,
-            lost,
-            token: self.token(),
-        })
+        (self.reported, self.reported_positions) = (self.counts(), self.merge.positions());
+        Ok((rows, self.place()))
     }
 
     /// The totals of late and of lost events.
-    pub fn counts(&self) -> (u64, u64) {
+    fn counts(&self) -> (u64, u64) {
         (self.windows.lock().late(), self.merge.lost())
     }
 
@@ -178,6 +162,7 @@ impl Live {
 
     async fn add(&mut self, events: Vec<Event>) -> Result<(), StreamError> {
         (self.came, self.idle_until_us) = (Instant::now(), None);
+        count_work("window");
         let windows = Arc::clone(&self.windows);
         let add = async move {
             let rows = (events.iter()).map(|one| (one.shard, one.seq, one.batch.row(one.row)));

@@ -2,15 +2,20 @@
 
 use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use watershed_actors::Filter;
-use watershed_query::{Condition, Engine, QueryError};
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, Shared};
+use watershed_actors::{Filter, Key, ResultName, Results, count_work};
+use watershed_query::{Condition, Engine, Operand, QueryError};
 use watershed_schema::wire::Malformed;
 use watershed_schema::{EventBatch, Row, Seq, ShardId};
 
+use crate::equal::Held;
 use crate::error::StreamError;
 
 /// Events of one batch.
+#[derive(Clone)]
 pub struct Found {
     /// Number of the batch's first event.
     pub(super) first: Seq,
@@ -43,11 +48,48 @@ pub(super) fn remove_first(found: &mut Vec<Found>, mut count: usize) -> Option<S
         .map(|one| Seq(one.first.0 + one.wanted[0] as u64))
 }
 
-/// The filter and the SQL condition of a subscription.
+/// The filter and the SQL condition of equal subscriptions.
 pub(super) struct Wanted {
     pub(super) filter: Arc<Filter>,
-    pub(super) condition: Option<Condition>,
+    condition: Option<Condition>,
+    id: u64,
+    results: Results,
 }
+
+/// An operand of a condition. Its values are computed once for all streams.
+#[derive(Debug)]
+struct OperandKey(Operand, Results);
+
+impl Key for OperandKey {
+    fn id(&self) -> u128 {
+        self.0.id
+    }
+
+    fn allowed(&self) -> &[u64] {
+        &self.0.allowed
+    }
+
+    fn values(
+        &self,
+        shard: ShardId,
+        first: Seq,
+        batch: &EventBatch,
+        rows: Range<usize>,
+    ) -> Option<Arc<[u64]>> {
+        let (Self(operand, results), seq) = (self, |row: usize| Seq(first.0 + row as u64));
+        let name = results.name::<Self>(shard, seq(rows.start), (operand.id, rows.len()));
+        results.get(name).unwrap_or_else(|| {
+            let bytes = rows.len() * size_of::<u64>();
+            let values = operand.values(rows.map(|row| (shard, seq(row), batch.row(row))));
+            let values = values.map(Arc::<[u64]>::from);
+            results.keep(name, values.clone(), bytes);
+            values
+        })
+    }
+}
+
+/// The positions of the events that meet a condition, or none if it has failed.
+type Met = Shared<BoxFuture<'static, Option<Arc<[u64]>>>>;
 
 /// The refusal for an error of a subscription's condition.
 pub(super) fn refusal(error: QueryError) -> StreamError {
@@ -61,7 +103,81 @@ pub(super) fn refusal(error: QueryError) -> StreamError {
 }
 
 impl Wanted {
-    /// The matching events in `range`. An expensive condition runs on the query threads.
+    /// The condition narrows the filter.
+    pub(super) fn new(mut filter: Filter, condition: Option<Condition>, results: &Results) -> Self {
+        static IDS: AtomicU64 = AtomicU64::new(0);
+        if let Some(condition) = &condition {
+            let key =
+                |operand: &Operand| Arc::new(OperandKey(operand.clone(), results.clone())) as _;
+            let keys = condition.operands().iter().map(key).collect();
+            filter = filter
+                .narrowed(condition.needs().iter().cloned())
+                .with_keys(keys);
+        }
+        Self {
+            filter: Arc::new(filter),
+            condition,
+            id: IDS.fetch_add(1, Relaxed),
+            results: results.clone(),
+        }
+    }
+
+    /// The events in `range` that the filter wants.
+    fn filtered(
+        &self,
+        shard: ShardId,
+        range: &Range<Seq>,
+        blocks: Vec<(Seq, Arc<EventBatch>)>,
+    ) -> Result<Vec<Found>, QueryError> {
+        let damaged = |error: Malformed| QueryError::Internal(format!("row in the log: {error}"));
+        let mut all = Vec::new();
+        for (first, batch) in blocks {
+            let row =
+                |seq: Seq| usize::try_from(seq.0.saturating_sub(first.0)).unwrap_or(usize::MAX);
+            let mut wanted = Vec::new();
+            for index in row(range.start)..row(range.end).min(batch.len()) {
+                if self.filter.is_everything()
+                    || self.filter.wants(batch.texts(index).map_err(damaged)?)
+                {
+                    wanted.push(index);
+                }
+            }
+            for key in self.filter.keys() {
+                if !wanted.is_empty()
+                    && let Some(values) = key.values(shard, first, &batch, 0..batch.len())
+                {
+                    wanted.retain(|row| key.allowed().binary_search(&values[*row]).is_ok());
+                }
+            }
+            if !wanted.is_empty() {
+                all.push(Found {
+                    first,
+                    batch,
+                    wanted,
+                });
+            }
+        }
+        Ok(all)
+    }
+
+    /// The positions of those that meet the condition.
+    fn met(&self, shard: ShardId, found: &[Found]) -> Result<Arc<[u64]>, QueryError> {
+        count_work("condition");
+        let rows = || found.iter().flat_map(|one| one.rows(shard));
+        let truths = match &self.condition {
+            Some(condition) => condition.matches(rows())?,
+            None => Vec::new(),
+        };
+        Ok(rows()
+            .zip(truths)
+            .filter(|(_, is_met)| *is_met)
+            .map(|((_, seq, _), _)| seq.0)
+            .collect())
+    }
+}
+
+impl Held<Wanted> {
+    /// The matching events in `range`.
     pub(super) async fn select(
         self: &Arc<Self>,
         engine: &Engine,
@@ -69,62 +185,71 @@ impl Wanted {
         range: Range<Seq>,
         blocks: Vec<(Seq, Arc<EventBatch>)>,
     ) -> Result<Vec<Found>, StreamError> {
-        if blocks.is_empty() || self.condition.as_ref().is_none_or(Condition::is_cheap) {
-            return self.found(shard, range, blocks).map_err(refusal);
+        let mut found = self.filtered(shard, &range, blocks).map_err(refusal)?;
+        if found.is_empty() || self.condition.is_none() {
+            return Ok(found);
         }
-        let wanted = Arc::clone(self);
-        let step = engine.run_stream_step(async move { wanted.found(shard, range, blocks) });
-        step.await.map_err(refusal)
-    }
-
-    fn found(
-        &self,
-        shard: ShardId,
-        range: Range<Seq>,
-        blocks: Vec<(Seq, Arc<EventBatch>)>,
-    ) -> Result<Vec<Found>, QueryError> {
-        let mut all = Vec::new();
-        for (first, batch) in blocks {
-            let wanted = self.filtered(
-                range.start.0.saturating_sub(first.0),
-                range.end.0.saturating_sub(first.0),
-                &batch,
-            )?;
-            let mut found = Found {
-                first,
-                batch,
-                wanted,
-            };
-            self.meet(shard, &mut found)?;
-            if !found.wanted.is_empty() {
-                all.push(found);
-            }
-        }
-        Ok(all)
-    }
-
-    fn filtered(&self, from: u64, to: u64, batch: &EventBatch) -> Result<Vec<usize>, QueryError> {
-        let damaged = |error: Malformed| QueryError::Internal(format!("row in the log: {error}"));
-        let inside = |index: &usize| (from..to).contains(&(*index as u64));
-        let mut wanted = Vec::new();
-        for index in (0..batch.len()).filter(inside) {
-            if self.filter.is_everything()
-                || self.filter.wants(batch.texts(index).map_err(damaged)?)
-            {
-                wanted.push(index);
-            }
-        }
-        Ok(wanted)
-    }
-
-    /// Keeps what meets the condition.
-    fn meet(&self, shard: ShardId, found: &mut Found) -> Result<(), QueryError> {
-        let Some(condition) = self.condition.as_ref().filter(|_| !found.wanted.is_empty()) else {
-            return Ok(());
+        let shared = match self.is_shared() {
+            true => self.shared(engine, shard, &found).await,
+            false => None,
         };
-        let mut truth = condition.matches(found.rows(shard))?.into_iter();
-        found.wanted.retain(|_| truth.next() == Some(true));
-        Ok(())
+        let met = match shared {
+            Some(met) => met,
+            None => Box::pin(self.evaluate(engine, shard, &found))
+                .await
+                .map_err(refusal)?,
+        };
+        found.retain_mut(|Found { first, wanted, .. }| {
+            wanted.retain(|row| met.binary_search(&(first.0 + *row as u64)).is_ok());
+            !wanted.is_empty()
+        });
+        Ok(found)
+    }
+
+    /// An expensive condition runs on the query threads.
+    async fn evaluate(
+        self: &Arc<Self>,
+        engine: &Engine,
+        shard: ShardId,
+        found: &[Found],
+    ) -> Result<Arc<[u64]>, QueryError> {
+        if self.condition.as_ref().is_none_or(Condition::is_cheap) {
+            return self.met(shard, found);
+        }
+        let (own, found) = (Arc::clone(self), found.to_vec());
+        engine
+            .run_stream_step(async move { own.met(shard, &found) })
+            .await
+    }
+
+    /// It runs in a task of its own, because a stream whose client does not read is not polled.
+    fn shared(self: &Arc<Self>, engine: &Engine, shard: ShardId, found: &[Found]) -> Met {
+        let name = name::<Met>(&self.results, shard, found, self.id);
+        self.results.get(name).unwrap_or_else(|| {
+            let bytes = found.iter().map(|one| one.wanted.len()).sum::<usize>() * size_of::<u64>();
+            let (own, engine, found) = (Arc::clone(self), engine.clone(), found.to_vec());
+            let task = tokio::spawn(async move { own.evaluate(&engine, shard, &found).await });
+            let met: Met = task.map(|ended| ended.ok()?.ok()).boxed().shared();
+            self.results.keep(name, met.clone(), bytes);
+            met
+        })
+    }
+}
+
+/// The name of a result of type `T` for some events, of which there is at least one.
+pub(super) fn name<T: 'static>(
+    results: &Results,
+    shard: ShardId,
+    found: &[Found],
+    what: u64,
+) -> ResultName {
+    let first = Seq(found[0].first.0 + found[0].wanted[0] as u64);
+    results.name::<T>(shard, first, (what, found))
+}
+
+impl std::hash::Hash for Found {
+    fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
+        (self.first, &self.wanted).hash(state);
     }
 }
 
@@ -142,6 +267,26 @@ mod tests {
         &["s1", "s2", ""],
         &["t1", "t2", ""],
         &["v1", ""],
+    ];
+
+    /// Each of these has a key.
+    const KEYED: &[&str] = &[
+        "actor_id = '1'",
+        "actor_id = 2",
+        "actor_id IN ('0', '2')",
+        "duration_ms = 0",
+        "duration_ms = -0.0",
+        "duration_ms IN (1, 2.0)",
+        "http_status = 1",
+        "http_status = 2.0",
+        "_seq IN (1, 3, 5)",
+        "properties.board = 'r1'",
+        "'r2' = json_get(properties, 'board')",
+        "properties.n = 1",
+        "properties.n IN ('0', '2.0')",
+        "http_route = '/a1'",
+        "is_error = false",
+        "span_id = 'ABCDEF0123456781'",
     ];
 
     /// Conditions that say something of the columns that filters look at, and of others.
@@ -167,6 +312,8 @@ mod tests {
                 label.prop_map(move |label| format!("{name} <> '{label}'")),
                 Just(format!("{name} IS NULL")),
                 Just("duration_ms > 1".to_owned()),
+                prop::sample::select(KEYED).prop_map(str::to_owned),
+                prop::sample::select(KEYED).prop_map(str::to_owned),
             ]
         });
         atom.prop_recursive(3, 8, 2, |inner| {
@@ -219,39 +366,76 @@ mod tests {
                 }
                 row.str(Column::Id, "x");
                 row.int(Column::Timestamp, 1);
-                row.float(Column::DurationMs, f64::from(*duration));
+                row.float(
+                    Column::DurationMs,
+                    if *duration == 0 && *empty_is_there {
+                        -0.0
+                    } else {
+                        f64::from(*duration)
+                    },
+                );
+                if !texts[2].is_empty() {
+                    let dot = if *empty_is_there { ".0" } else { "" };
+                    row.str(Column::ActorId, &duration.to_string());
+                    row.str(Column::SpanId, &format!("abcdef012345678{duration}"));
+                    row.str(Column::HttpPath, &format!("/a{duration}"));
+                    row.int(Column::HttpStatus, (*duration).into());
+                    row.json(
+                        Column::Properties,
+                        &format!(r#"{{"board":"r\u003{duration}","n":{duration}{dot}}}"#),
+                    );
+                }
             });
         }
         Arc::new(builder.finish().unwrap())
     }
 
+    fn narrowed(filter: Filter, condition: &Condition) -> Wanted {
+        let pages = watershed_actors::Pages::new(watershed_memory::MemoryBudget::unlimited());
+        Wanted::new(filter, Some(condition.clone()), pages.results())
+    }
+
     /// The hub's index has its own test. This one shows that narrowing loses no event.
-    fn found(filter: Filter, condition: &Condition, batch: &Arc<EventBatch>) -> Vec<usize> {
-        let wanted = Wanted {
-            filter: Arc::new(filter),
-            condition: Some(condition.clone()),
-        };
-        let found = wanted
-            .found(
-                ShardId(0),
-                Seq(1)..Seq(1_000),
-                vec![(Seq(1), Arc::clone(batch))],
-            )
-            .unwrap();
-        found.into_iter().flat_map(|one| one.wanted).collect()
+    fn found(wanted: &Wanted, batch: &Arc<EventBatch>) -> Arc<[u64]> {
+        let blocks = vec![(Seq(1), Arc::clone(batch))];
+        let found = wanted.filtered(ShardId(0), &(Seq(1)..Seq(1_000)), blocks);
+        wanted.met(ShardId(0), &found.unwrap()).unwrap()
+    }
+
+    #[test]
+    fn equality_on_any_column_or_path_is_a_key() {
+        let keys = |text: &str| Condition::compile(text).unwrap().operands().len();
+        for text in KEYED {
+            assert_eq!(keys(text), 1, "{text}");
+            assert_eq!(
+                keys(&format!("duration_ms > 1 AND ({text} OR {text})")),
+                1,
+                "{text}"
+            );
+            assert_eq!(keys(&format!("NOT ({text})")), 0, "{text}");
+        }
+        for costly in [
+            "repeat(actor_id, 1000) = 'a'",
+            "actor_id || actor_id = 'a'",
+            "actor_id = uuid()",
+        ] {
+            assert_eq!(keys(costly), 0, "{costly}");
+        }
     }
 
     proptest! {
-        #![proptest_config(watershed_test_seed::properties(1, 200))]
+        #![proptest_config(watershed_test_seed::properties(1, 400))]
         #[test]
         fn a_filter_narrowed_by_its_condition_finds_what_both_find(
             wanted in filter(),
             events in prop::collection::vec(event(), 1..20),
         ) {
             let (condition, batch) = (Condition::compile(&wanted.where_sql).unwrap(), batch(&events));
-            let plain = Filter::new(&wanted).unwrap();
-            let narrowed = plain.clone().narrowed(condition.needs().iter().cloned());
-            prop_assert_eq!(found(narrowed, &condition, &batch), found(plain, &condition, &batch));
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+            let (_entered, filter) = (runtime.enter(), Filter::new(&wanted).unwrap());
+            let narrowed = narrowed(filter.clone(), &condition);
+            let plain = Wanted { filter: Arc::new(filter), condition: Some(condition), id: 0, results: narrowed.results.clone() };
+            prop_assert_eq!(found(&narrowed, &batch), found(&plain, &batch));
         }
     }
 

@@ -37,7 +37,10 @@ pub(super) enum Content<E> {
 }
 
 /// The encoded events of one message.
-pub trait Events: Sized + Send + 'static {
+pub trait Events: Clone + Send + 'static {
+    /// Its size in memory.
+    fn bytes(&self) -> usize;
+
     /// Encodes as many of the first events as fit into a message, and at least one if there is
     /// any. Returns their number.
     ///

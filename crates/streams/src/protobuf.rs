@@ -21,12 +21,17 @@ const RESPONSE: u32 = 2;
 const EVENT_OVERHEAD_BYTES: usize = 24;
 
 /// The events of a `Delivery`.
+#[derive(Clone)]
 pub struct ProtobufEvents {
     seqs: Vec<u64>,
     batch: Bytes,
 }
 
 impl Events for ProtobufEvents {
+    fn bytes(&self) -> usize {
+        self.batch.len() + size_of_val(&self.seqs[..])
+    }
+
     fn encode(_: ShardId, found: &[Found]) -> Result<(Self, usize), StreamError> {
         let (mut parts, mut seqs, mut bytes) = (Vec::new(), Vec::new(), 0);
         for Found {

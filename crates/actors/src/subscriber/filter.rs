@@ -1,10 +1,12 @@
 //! The filter of a subscription.
 
 use std::collections::{BTreeSet, HashSet};
+use std::ops::Range;
+use std::sync::Arc;
 
 use watershed_schema::batch::FILTERED;
 use watershed_schema::topic::{self, Pattern};
-use watershed_schema::{Column, EventType, proto};
+use watershed_schema::{Column, EventBatch, EventType, Seq, ShardId, key_hash, proto};
 
 const PATTERNS_MAX: usize = 1_000;
 const VALUES_MAX: usize = 1_000;
@@ -14,6 +16,56 @@ const VALUES_MAX: usize = 1_000;
 #[error("{0}")]
 pub struct FilterError(String);
 
+/// A value of events, such as a column or a JSON path, and the values of it that a filter allows. All are hashes.
+pub trait Key: std::fmt::Debug + Send + Sync {
+    /// Keys of one tenant with the same id have the same values.
+    fn id(&self) -> u128;
+
+    /// In order, and without 0.
+    fn allowed(&self) -> &[u64];
+
+    /// The values of some rows of a batch, with 0 for none. Without a result, any of them may be allowed.
+    fn values(
+        &self,
+        shard: ShardId,
+        first: Seq,
+        batch: &EventBatch,
+        rows: Range<usize>,
+    ) -> Option<Arc<[u64]>>;
+}
+
+/// A list of a filter as a key.
+#[derive(Debug)]
+struct Listed {
+    place: usize,
+    allowed: Vec<u64>,
+}
+
+fn hash(text: &str) -> u64 {
+    key_hash(text) | 1
+}
+
+impl Key for Listed {
+    fn id(&self) -> u128 {
+        self.place as u128
+    }
+
+    fn allowed(&self) -> &[u64] {
+        &self.allowed
+    }
+
+    fn values(
+        &self,
+        _: ShardId,
+        _: Seq,
+        batch: &EventBatch,
+        rows: Range<usize>,
+    ) -> Option<Arc<[u64]>> {
+        rows.map(|row| Some(hash(batch.texts(row).ok()?(self.place))))
+            .collect()
+    }
+}
+
 /// A compiled filter: one of the topics AND, of each column that filters look at, one of some texts; no topics and no list are
 /// no condition.
 #[derive(Clone, Debug)]
@@ -21,6 +73,8 @@ pub struct Filter {
     pub(super) topics: Box<[Pattern]>,
     /// By place in [`FILTERED`]. A list of nothing: nothing is wanted.
     pub(super) any_of: [Option<HashSet<String>>; FILTERED.len()],
+    /// Each must allow an event.
+    pub(super) keys: Vec<Arc<dyn Key>>,
 }
 
 impl Filter {
@@ -70,6 +124,7 @@ impl Filter {
         Ok(Self {
             topics: topics.into(),
             any_of: [types, None, services, traces, sessions],
+            keys: Vec::new(),
         })
     }
 
@@ -91,7 +146,30 @@ impl Filter {
         self
     }
 
-    /// Whether there is no condition.
+    /// The same, of events that these keys allow.
+    #[must_use]
+    pub fn with_keys(self, keys: Vec<Arc<dyn Key>>) -> Self {
+        Self { keys, ..self }
+    }
+
+    /// Its keys.
+    #[must_use]
+    pub fn keys(&self) -> &[Arc<dyn Key>] {
+        &self.keys
+    }
+
+    /// Its keys, and its lists of traces, sessions and names. Few events have one of those.
+    pub(super) fn rare_keys(&self) -> Vec<Arc<dyn Key>> {
+        let listed = [3, 4, 1].into_iter().filter_map(|place| {
+            let allowed =
+                BTreeSet::from_iter(self.any_of[place].as_ref()?.iter().map(|one| hash(one)));
+            let allowed = allowed.into_iter().collect();
+            Some(Arc::new(Listed { place, allowed }) as Arc<dyn Key>)
+        });
+        self.keys.iter().cloned().chain(listed).collect()
+    }
+
+    /// Whether it has no topic and no list.
     #[must_use]
     pub fn is_everything(&self) -> bool {
         self.topics.is_empty() && self.any_of.iter().all(Option::is_none)
@@ -107,7 +185,7 @@ impl Filter {
         lists.filter(|(_, any)| !any.is_empty() && !any.contains(""))
     }
 
-    /// Whether it wants an event with these texts, by place in [`FILTERED`].
+    /// Whether its topics and lists want an event with these texts, by place in [`FILTERED`].
     #[must_use]
     pub fn wants<'a>(&self, text: impl Fn(usize) -> &'a str) -> bool {
         self.lists_want(&text) && (self.topics.is_empty() || self.topics_want(&topic_of(&text)))

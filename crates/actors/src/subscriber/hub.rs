@@ -3,23 +3,24 @@
 //! A sleeping stream is only an entry here, without a task, timer or buffer. An actor for each
 //! stream would have to look at every event. Instead each shard with sleepers is read once, its
 //! events are matched against an index of all filters, and a woken stream reads on from the event
-//! that woke it.
+//! that woke it. Streams that share a filter are one entry of that index.
 
 mod watch;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use ractor::rpc::CallResult;
 use ractor::{Actor, ActorCell, ActorProcessingErr, ActorRef, RpcReplyPort};
-use tokio::sync::oneshot;
+use tokio::task::{JoinError, spawn_blocking};
 use watershed_schema::{EventBatch, Seq, ShardId, TenantId};
 use watershed_supervision::essential;
 
 use super::Cursor;
 use super::filter::Filter;
 use super::index::Index;
+use super::turns::{Turns, Wake};
 use crate::control::shards::Shards;
 use crate::shard::replica::{Page, ReadError};
 use watch::Watch;
@@ -27,6 +28,8 @@ use watch::Watch;
 /// A stream is woken after so many events of a shard that it did not want, to tell its client a newer token: as many are
 /// read again when it resumes.
 const PASSED_OVER_MAX: u64 = 100_000;
+/// The keys of a larger batch are computed on a blocking thread.
+const SMALL_BYTES: usize = 256 << 10;
 
 /// A stream that has seen everything up to its cursors.
 pub(super) struct Sleeper {
@@ -36,14 +39,14 @@ pub(super) struct Sleeper {
     /// A fence of a later generation wakes it.
     pub(super) generation: u64,
     /// Receives the positions to continue from. No matching event is before them.
-    pub(super) wake: oneshot::Sender<Vec<Cursor>>,
+    pub(super) wake: Wake,
 }
 
 pub(super) enum HubMessage {
-    /// Sleep under a number; `false` when a shard has been read beyond the stream's cursor: it has to read on first.
-    Sleep(u64, Sleeper, RpcReplyPort<bool>),
+    /// Sleep under a number. It is woken at once if a shard has been read beyond its cursor.
+    Sleep(u64, Sleeper),
     /// Its client went.
-    Leave(u64, TenantId),
+    Leave(u64, TenantId, Arc<Filter>),
     /// New events of a shard, if any. The reply is the next position, or `None` without sleepers.
     Came(
         ShardId,
@@ -67,6 +70,21 @@ pub(super) struct State {
     watched: BTreeMap<ShardId, Watched>,
     sleepers: HashMap<u64, Sleeper>,
     tenants: HashMap<TenantId, Index>,
+    /// By the number of their filter.
+    groups: HashMap<u64, Group>,
+    turns: Turns,
+}
+
+/// The streams that share a filter.
+#[derive(Default)]
+struct Group {
+    all: BTreeSet<u64>,
+    asleep: BTreeSet<u64>,
+}
+
+/// The index holds a filter, so its address stays its own.
+fn number(filter: &Arc<Filter>) -> u64 {
+    Arc::as_ptr(filter).addr() as u64
 }
 
 struct HubActor;
@@ -76,6 +94,7 @@ struct HubActor;
 pub(crate) struct Hub {
     actor: ActorRef<HubMessage>,
     ids: Arc<AtomicU64>,
+    pub(super) turns: Turns,
 }
 
 /// A stream's entry in the index, removed on drop. It stays while the stream is awake, because
@@ -84,15 +103,16 @@ pub(super) struct SleeperPosition {
     hub: Hub,
     id: u64,
     tenant: TenantId,
+    filter: Arc<Filter>,
 }
 
 impl Drop for SleeperPosition {
     fn drop(&mut self) {
-        drop(
-            self.hub
-                .actor
-                .cast(HubMessage::Leave(self.id, self.tenant.clone())),
-        );
+        drop(self.hub.actor.cast(HubMessage::Leave(
+            self.id,
+            self.tenant.clone(),
+            Arc::clone(&self.filter),
+        )));
     }
 }
 
@@ -101,26 +121,31 @@ impl Hub {
         shards: Shards,
         supervisor: ActorCell,
     ) -> Result<Self, ractor::SpawnErr> {
+        let turns = Turns::default();
         let state = State {
             shards,
             watched: BTreeMap::new(),
             sleepers: HashMap::new(),
             tenants: HashMap::new(),
+            groups: HashMap::new(),
+            turns: turns.clone(),
         };
         Ok(Self {
             actor: HubActor::spawn_linked(None, HubActor, state, supervisor)
                 .await?
                 .0,
             ids: Arc::default(),
+            turns,
         })
     }
 
     /// A place for a stream that will sleep, now and then.
-    pub(super) fn place(&self, tenant: TenantId) -> SleeperPosition {
+    pub(super) fn place(&self, tenant: TenantId, filter: Arc<Filter>) -> SleeperPosition {
         SleeperPosition {
             hub: self.clone(),
             id: self.ids.fetch_add(1, Ordering::Relaxed),
             tenant,
+            filter,
         }
     }
 
@@ -130,14 +155,9 @@ impl Hub {
 }
 
 impl SleeperPosition {
-    /// `false` when the stream has to read on first.
-    pub(super) async fn sleep(&self, sleeper: Sleeper) -> Result<bool, ReadError> {
-        called(
-            self.hub
-                .actor
-                .call(|reply| HubMessage::Sleep(self.id, sleeper, reply), None)
-                .await,
-        )
+    /// If the hub has stopped, the sleeper is dropped.
+    pub(super) fn sleep(&self, sleeper: Sleeper) {
+        drop(self.hub.actor.cast(HubMessage::Sleep(self.id, sleeper)));
     }
 }
 
@@ -171,36 +191,41 @@ impl Actor for HubActor {
     ) -> Result<(), ActorProcessingErr> {
         watershed_supervision::inject("subscriber-hub");
         match message {
-            HubMessage::Sleep(id, sleeper, reply) => {
-                drop(reply.send(state.sleep(id, sleeper, &me)));
+            HubMessage::Sleep(id, sleeper) => state.sleep(id, sleeper, &me),
+            HubMessage::Leave(id, tenant, filter) => state.leave(id, &tenant, number(&filter)),
+            HubMessage::Came(shard, page, reply) => {
+                if let Some(Ok(page)) = &page {
+                    state.read(shard, page).await?;
+                }
+                drop(reply.send(state.came(shard, page.is_some_and(|page| page.is_err()))));
             }
-            HubMessage::Leave(id, tenant) => state.leave(id, &tenant),
-            HubMessage::Came(shard, page, reply) => drop(reply.send(state.came(shard, page))),
         }
         Ok(())
     }
 }
 
 impl State {
-    fn sleep(&mut self, id: u64, sleeper: Sleeper, me: &ActorRef<HubMessage>) -> bool {
+    fn sleep(&mut self, id: u64, sleeper: Sleeper, me: &ActorRef<HubMessage>) {
         let is_behind = |cursor: &Cursor| {
             self.watched.get(&cursor.shard).is_some_and(|watched| {
                 watched.at > cursor.next || watched.generation > sleeper.generation
             })
         };
         if sleeper.cursors.iter().any(is_behind) {
-            return false;
+            return self.turns.add(&sleeper.tenant, sleeper.wake, Vec::new());
         }
         self.take(id);
         for cursor in &sleeper.cursors {
             self.watch(cursor, me);
         }
-        self.tenants
-            .entry(sleeper.tenant.clone())
-            .or_default()
-            .insert(id, Arc::clone(&sleeper.filter));
+        let filter = number(&sleeper.filter);
+        let group = self.groups.entry(filter).or_default();
+        if group.all.insert(id) {
+            let index = self.tenants.entry(sleeper.tenant.clone()).or_default();
+            index.insert(filter, Arc::clone(&sleeper.filter));
+        }
+        group.asleep.insert(id);
         self.sleepers.insert(id, sleeper);
-        true
     }
 
     fn watch(&mut self, cursor: &Cursor, me: &ActorRef<HubMessage>) {
@@ -227,12 +252,18 @@ impl State {
         }
     }
 
-    fn leave(&mut self, id: u64, tenant: &TenantId) {
+    fn leave(&mut self, id: u64, tenant: &TenantId, filter: u64) {
         self.take(id);
-        let Some(index) = self.tenants.get_mut(tenant) else {
+        let (Some(group), Some(index)) =
+            (self.groups.get_mut(&filter), self.tenants.get_mut(tenant))
+        else {
             return;
         };
-        index.remove(id);
+        group.all.remove(&id);
+        if group.all.is_empty() {
+            self.groups.remove(&filter);
+            index.remove(filter);
+        }
         if index.is_empty() {
             self.tenants.remove(tenant);
         }
@@ -241,6 +272,9 @@ impl State {
     /// Takes a sleeper out; it stays in the index.
     fn take(&mut self, id: u64) -> Option<Sleeper> {
         let sleeper = self.sleepers.remove(&id)?;
+        if let Some(group) = self.groups.get_mut(&number(&sleeper.filter)) {
+            group.asleep.remove(&id);
+        }
         for cursor in &sleeper.cursors {
             if let Some(watched) = self.watched.get_mut(&cursor.shard) {
                 watched.sleepers -= 1;
@@ -249,12 +283,10 @@ impl State {
         Some(sleeper)
     }
 
-    fn came(&mut self, shard: ShardId, page: Option<Result<Page, ReadError>>) -> Option<Seq> {
-        match page {
-            None => {}
-            Some(Ok(page)) => self.read(shard, &page),
-            // They find out by themselves what is wrong, or what is lost.
-            Some(Err(_)) => self.wake_all(shard, |_, _| true),
+    fn came(&mut self, shard: ShardId, has_failed: bool) -> Option<Seq> {
+        // They find out by themselves what is wrong, or what is lost.
+        if has_failed {
+            self.wake_all(shard, |_, _| true);
         }
         let generation = self.shards.get(shard).positions().generation();
         if std::mem::replace(&mut self.watched.get_mut(&shard)?.generation, generation) < generation
@@ -268,12 +300,12 @@ impl State {
         Some(self.watched.get(&shard)?.at)
     }
 
-    fn read(&mut self, shard: ShardId, page: &Page) {
+    async fn read(&mut self, shard: ShardId, page: &Page) -> Result<(), JoinError> {
         let Some(at) = self.watched.get(&shard).map(|watched| watched.at) else {
-            return;
+            return Ok(());
         };
         for (first, batch) in &page.blocks {
-            self.held_against(shard, at, *first, batch);
+            self.held_against(shard, *first, batch).await?;
         }
         if let Some(watched) = self.watched.get_mut(&shard) {
             watched.at = page.next.max(at);
@@ -283,41 +315,57 @@ impl State {
                 page.next.0 - cursor.next.0.min(page.next.0) >= PASSED_OVER_MAX
             });
         }
+        Ok(())
     }
 
-    /// Wakes the streams that match an event of the batch at or after `at`.
-    fn held_against(&mut self, shard: ShardId, at: Seq, first: Seq, batch: &EventBatch) {
-        let mut found = Vec::new();
-        for index in 0..batch.len() {
-            let seq = Seq(first.0 + index as u64);
-            let Some(filters) = self.tenants.get(batch.tenant()) else {
-                return;
-            };
-            if seq < at {
-                continue;
-            }
-            // Every stream reports an unreadable row to its client.
-            if filters.find(batch, index, &mut found).is_err() {
-                return self.wake_all(shard, |_, _| true);
-            }
-            for id in found.drain(..) {
-                self.wake(id, shard, seq);
+    /// Wakes the streams that match an event of the batch which they have not seen.
+    async fn held_against(
+        &mut self,
+        shard: ShardId,
+        first: Seq,
+        batch: &Arc<EventBatch>,
+    ) -> Result<(), JoinError> {
+        let Some(index) = self.tenants.get_mut(batch.tenant()) else {
+            return Ok(());
+        };
+        let found;
+        if index.has_keys() && batch.body().len() > SMALL_BYTES {
+            let (own, batch) = (std::mem::take(index), Arc::clone(batch));
+            (found, *index) = spawn_blocking(move || (own.find(shard, first, &batch), own)).await?;
+        } else {
+            found = index.find(shard, first, batch);
+        }
+        // Every stream reports an unreadable row to its client.
+        let Ok(found) = found else {
+            self.wake_all(shard, |_, _| true);
+            return Ok(());
+        };
+        for (filter, rows) in found {
+            let [from, last] = [rows.start(), rows.end()].map(|row| Seq(first.0 + *row as u64));
+            let asleep = self.groups.get(&filter).map(|group| &group.asleep);
+            for id in Vec::from_iter(asleep.into_iter().flatten().copied()) {
+                self.wake(id, shard, from, last);
             }
         }
+        Ok(())
     }
 
-    /// Wakes a stream for an event, unless it has seen it.
-    fn wake(&mut self, id: u64, shard: ShardId, seq: Seq) {
+    /// Wakes a stream for the events from `seq` to `last`, unless it has seen them.
+    fn wake(&mut self, id: u64, shard: ShardId, seq: Seq, last: Seq) {
         let wants = |sleeper: &Sleeper| {
-            sleeper
-                .cursors
-                .iter()
-                .any(|one| one.shard == shard && one.next <= seq)
+            let mut cursors = sleeper.cursors.iter();
+            cursors.any(|one| one.shard == shard && one.next <= last)
         };
         if !self.sleepers.get(&id).is_some_and(wants) {
             return;
         }
-        let Some(Sleeper { cursors, wake, .. }) = self.take(id) else {
+        let Some(Sleeper {
+            tenant,
+            cursors,
+            wake,
+            ..
+        }) = self.take(id)
+        else {
             return;
         };
         let on = |Cursor { shard: other, next }| {
@@ -327,7 +375,8 @@ impl State {
                 next: next.max(if other == shard { seq } else { read }),
             }
         };
-        drop(wake.send(cursors.into_iter().map(on).collect()));
+        self.turns
+            .add(&tenant, wake, cursors.into_iter().map(on).collect());
     }
 
     /// Wakes all streams that sleep on a shard, at their current positions.
@@ -343,7 +392,7 @@ impl State {
         });
         for (id, next) in sleeping.collect::<Vec<_>>() {
             let read = self.watched.get(&shard).map_or(next, |watched| watched.at);
-            self.wake(id, shard, next.max(read));
+            self.wake(id, shard, next.max(read), next.max(read));
         }
     }
 }

@@ -1,49 +1,85 @@
 //! Filters of many streams as one index: an event costs what matches it, not what is there.
 
-use std::collections::{BTreeSet, HashMap};
-use std::hash::BuildHasher;
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::hash::{BuildHasher as _, Hash};
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use watershed_schema::EventBatch;
 use watershed_schema::batch::FILTERED;
 use watershed_schema::topic::Trie;
 use watershed_schema::wire::Malformed;
+use watershed_schema::{EventBatch, Seq, ShardId};
 
-use super::filter::{Filter, topic_of};
+use super::filter::{Filter, Key, topic_of};
 
-/// A filter is filed under one of its parts, the one that fewest events have ([`part`]). A removal costs the same however many
-/// are filed under the same.
+/// Each key may be computed for all events. Further ones are left to their streams.
+const KEYS_MAX: usize = 16;
+
+/// A filter is filed under one of its parts. A removal costs the same however many are filed under the same.
 #[derive(Debug, Default)]
 pub(super) struct Index {
-    filters: HashMap<u64, Arc<Filter>>,
+    filters: HashMap<u64, Filed>,
     topics: Trie<u64>,
     /// By place in [`FILTERED`], like [`Filter::any_of`].
     values: [HashMap<Box<str>, BTreeSet<u64>>; FILTERED.len()],
+    keys: [Keyed; KEYS_MAX],
     everything: BTreeSet<u64>,
+    /// The number of filters that are filed under equal parts, by their hash.
+    crowds: HashMap<u64, usize>,
+}
+
+#[derive(Debug)]
+struct Filed {
+    filter: Arc<Filter>,
+    part: Part,
+    crowd: u64,
+    /// Those of its keys that the index has, each with its place there.
+    keys: Vec<(usize, Arc<dyn Key>)>,
+}
+
+#[derive(Debug, Default)]
+struct Keyed {
+    key: Option<Arc<dyn Key>>,
+    users: usize,
+    by_value: HashMap<u64, BTreeSet<u64>>,
 }
 
 /// Where a filter is filed.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Part {
     /// Under each value of the list at this place.
     Values(usize),
     Topics,
+    /// Under each value of the key at this place.
+    Key(usize),
     Everything,
 }
 
-/// Traces, sessions and names before topics, of which one may mean any number of events; then services and types.
-const PLACES: [Part; 6] = [
+/// Traces, sessions and names before topics, of which one may mean any number of events; then services. Keys and types follow.
+const PLACES: [Part; 5] = [
     Part::Values(3),
     Part::Values(4),
     Part::Values(1),
     Part::Topics,
     Part::Values(2),
-    Part::Values(0),
 ];
+
+impl Filed {
+    fn allowed(&self, place: usize) -> &[u64] {
+        let mut keys = self.keys.iter();
+        keys.find(|own| own.0 == place)
+            .map_or(&[], |own| own.1.allowed())
+    }
+}
 
 impl Index {
     pub(super) fn is_empty(&self) -> bool {
         self.filters.is_empty()
+    }
+
+    pub(super) fn has_keys(&self) -> bool {
+        self.keys.iter().any(|one| one.key.is_some())
     }
 
     /// Once is as good as often.
@@ -51,97 +87,179 @@ impl Index {
         if self.filters.contains_key(&id) {
             return;
         }
-        match part(&filter) {
-            Part::Values(place) => values(&filter, place).for_each(|value| {
-                self.values[place]
-                    .entry(value.as_str().into())
-                    .or_default()
-                    .insert(id);
-            }),
-            Part::Topics => filter
-                .topics
-                .iter()
-                .for_each(|pattern| self.topics.insert(pattern, id)),
+        let keys =
+            (filter.keys.iter()).filter_map(|key| Some((self.take_place(key)?, Arc::clone(key))));
+        let keys = keys.collect();
+        let mut filed = Filed {
+            keys,
+            filter,
+            part: Part::Everything,
+            crowd: 0,
+        };
+        (filed.part, filed.crowd) = self.least_crowded(&filed);
+        *self.crowds.entry(filed.crowd).or_default() += 1;
+        match filed.part {
+            Part::Values(place) => {
+                for value in values(&filed.filter, place) {
+                    self.values[place]
+                        .entry(value.into())
+                        .or_default()
+                        .insert(id);
+                }
+            }
+            Part::Topics => {
+                (filed.filter.topics.iter()).for_each(|pattern| self.topics.insert(pattern, id));
+            }
+            Part::Key(place) => {
+                for value in filed.allowed(place) {
+                    self.keys[place]
+                        .by_value
+                        .entry(*value)
+                        .or_default()
+                        .insert(id);
+                }
+            }
             Part::Everything => drop(self.everything.insert(id)),
         }
-        self.filters.insert(id, filter);
+        self.filters.insert(id, filed);
+    }
+
+    fn take_place(&mut self, key: &Arc<dyn Key>) -> Option<usize> {
+        let place_of =
+            |id| (self.keys.iter()).position(|one| one.key.as_ref().map(|own| own.id()) == id);
+        let place = place_of(Some(key.id())).or_else(|| place_of(None))?;
+        self.keys[place].key.get_or_insert_with(|| Arc::clone(key));
+        self.keys[place].users += 1;
+        Some(place)
+    }
+
+    /// The part that the fewest others have, which tells streams apart: the board, and not the kind of message.
+    /// An empty list comes first, so that a filter which matches nothing is not indexed.
+    fn least_crowded(&self, filed: &Filed) -> (Part, u64) {
+        let (filter, hasher) = (&filed.filter, self.crowds.hasher());
+        let keys = filed.keys.iter().map(|(place, _)| Part::Key(*place));
+        let rated = (PLACES.into_iter().chain(keys).chain([Part::Values(0)])).filter_map(|part| {
+            let hashes = match part {
+                Part::Values(place) => Vec::from_iter(
+                    filter.any_of[place]
+                        .as_ref()?
+                        .iter()
+                        .map(|one| hasher.hash_one(one)),
+                ),
+                Part::Key(place) => filed.allowed(place).to_vec(),
+                _ if filter.topics.is_empty() => return None,
+                _ => vec![hasher.hash_one(format!("{:?}", filter.topics))],
+            };
+            let crowd = hasher.hash_one((part, hashes.iter().fold(0, |all, one| all ^ one)));
+            let others = self.crowds.get(&crowd).copied().unwrap_or(0);
+            Some(((!hashes.is_empty()).then_some(others), (part, crowd)))
+        });
+        (rated.min_by_key(|(others, _)| *others)).map_or((Part::Everything, 0), |(_, best)| best)
     }
 
     pub(super) fn remove(&mut self, id: u64) {
-        let Some(filter) = self.filters.remove(&id) else {
+        let Some(filed) = self.filters.remove(&id) else {
             return;
         };
-        match part(&filter) {
+        match filed.part {
             Part::Values(place) => {
-                values(&filter, place).for_each(|value| forget(&mut self.values[place], value, id));
+                values(&filed.filter, place)
+                    .for_each(|value| forget(&mut self.values[place], value, id));
             }
-            Part::Topics => filter
-                .topics
-                .iter()
-                .for_each(|pattern| self.topics.remove(pattern, id)),
+            Part::Topics => {
+                (filed.filter.topics.iter()).for_each(|pattern| self.topics.remove(pattern, id));
+            }
+            Part::Key(place) => {
+                (filed.allowed(place).iter())
+                    .for_each(|value| forget(&mut self.keys[place].by_value, value, id));
+            }
             Part::Everything => drop(self.everything.remove(&id)),
         }
+        for (place, _) in filed.keys {
+            self.keys[place].users -= 1;
+            if self.keys[place].users == 0 {
+                self.keys[place] = Keyed::default();
+            }
+        }
+        match self.crowds.get_mut(&filed.crowd) {
+            Some(count) if *count > 1 => *count -= 1,
+            _ => drop(self.crowds.remove(&filed.crowd)),
+        }
     }
 
-    /// The streams that want an event of a batch, each once.
+    /// The filters that want an event of a batch, each with the first and the last such row.
     pub(super) fn find(
         &self,
+        shard: ShardId,
+        first: Seq,
         batch: &EventBatch,
-        row: usize,
-        found: &mut Vec<u64>,
-    ) -> Result<(), Malformed> {
-        found.clear();
-        found.extend(&self.everything);
+    ) -> Result<BTreeMap<u64, RangeInclusive<usize>>, Malformed> {
+        let whole = |id: &u64| (*id, 0..=batch.len().saturating_sub(1));
+        let mut all = BTreeMap::from_iter(self.everything.iter().map(whole));
         if self.everything.len() == self.filters.len() {
-            return Ok(());
+            return Ok(all);
         }
-        let text = batch.texts(row)?;
-        for (place, by_value) in self.values.iter().enumerate() {
-            found.extend(by_value.get(text(place)).into_iter().flatten());
+        let computed: [OnceCell<_>; KEYS_MAX] = Default::default();
+        let values = |place: usize| {
+            let key = self.keys[place].key.as_ref();
+            computed[place].get_or_init(|| key?.values(shard, first, batch, 0..batch.len()))
+        };
+        let mut keyed = Vec::new();
+        for (place, one) in self
+            .keys
+            .iter()
+            .enumerate()
+            .filter(|(_, one)| !one.by_value.is_empty())
+        {
+            match values(place) {
+                Some(values) => keyed.push((&one.by_value, values)),
+                None => all.extend(one.by_value.values().flatten().map(whole)),
+            }
         }
-        if !self.topics.is_empty() {
-            self.topics.find(&topic_of(text), found);
+        let mut found = Vec::new();
+        for row in 0..batch.len() {
+            let (text, topic) = (batch.texts(row)?, OnceCell::new());
+            let topic = || topic.get_or_init(|| topic_of(text));
+            for (place, by_value) in self.values.iter().enumerate() {
+                found.extend(by_value.get(text(place)).into_iter().flatten());
+            }
+            for (by_value, values) in &keyed {
+                found.extend(by_value.get(&values[row]).into_iter().flatten());
+            }
+            if !self.topics.is_empty() {
+                self.topics.find(topic(), &mut found);
+            }
+            // By what it is filed under it matches; the rest is still to be looked at.
+            for id in found.drain(..) {
+                let Filed {
+                    filter, part, keys, ..
+                } = &self.filters[&id];
+                let allows = |(place, key): &(usize, Arc<dyn Key>)| {
+                    (values(*place).as_ref())
+                        .is_none_or(|all| key.allowed().binary_search(&all[row]).is_ok())
+                };
+                if filter.lists_want(text)
+                    && (*part == Part::Topics
+                        || filter.topics.is_empty()
+                        || filter.topics_want(topic()))
+                    && keys.iter().all(allows)
+                {
+                    let rows = all.entry(id).or_insert(row..=row);
+                    *rows = *rows.start()..=row.max(*rows.end());
+                }
+            }
         }
-        found.sort_unstable();
-        found.dedup();
-        // By what it is filed under it matches; the rest is still to be looked at.
-        let topic = std::cell::OnceCell::new();
-        found.retain(|id| {
-            let wants = |filter: &Arc<Filter>| {
-                let topics_want = || filter.topics_want(topic.get_or_init(|| topic_of(text)));
-                let is_sure = matches!(part(filter), Part::Topics) || filter.topics.is_empty();
-                filter.lists_want(text) && (is_sure || topics_want())
-            };
-            self.filters.get(id).is_some_and(wants)
-        });
-        Ok(())
+        Ok(all)
     }
 }
 
-/// An empty list comes first: a filter that matches nothing is not indexed.
-fn part(filter: &Filter) -> Part {
-    let has = |part: &Part| match part {
-        Part::Values(place) => filter.any_of[*place].is_some(),
-        Part::Topics => !filter.topics.is_empty(),
-        Part::Everything => true,
-    };
-    let nothing = filter.any_of.iter().position(|any| {
-        any.as_ref()
-            .is_some_and(std::collections::HashSet::is_empty)
-    });
-    nothing
-        .map(Part::Values)
-        .or_else(|| PLACES.into_iter().find(has))
-        .unwrap_or(Part::Everything)
+fn values(filter: &Filter, place: usize) -> impl Iterator<Item = &str> {
+    filter.any_of[place].iter().flatten().map(String::as_str)
 }
 
-fn values(filter: &Filter, place: usize) -> impl Iterator<Item = &String> {
-    filter.any_of[place].iter().flatten()
-}
-
-fn forget<S: BuildHasher>(
-    by_value: &mut HashMap<Box<str>, BTreeSet<u64>, S>,
-    value: &str,
+fn forget<K: std::borrow::Borrow<V> + Eq + Hash, V: Eq + Hash + ?Sized>(
+    by_value: &mut HashMap<K, BTreeSet<u64>>,
+    value: &V,
     id: u64,
 ) {
     let Some(ids) = by_value.get_mut(value) else {
@@ -166,8 +284,58 @@ mod tests {
     }
 
     fn filter() -> impl Strategy<Value = Filter> {
-        (wanted(), needs())
-            .prop_map(|(wanted, needs)| Filter::new(&wanted).unwrap().narrowed(needs))
+        let allowed = prop::collection::btree_set(1..4_u64, 0..3);
+        let keys = prop::collection::btree_map(0..KEYS_MAX as u64, allowed, 0..3);
+        (wanted(), needs(), keys).prop_map(|(wanted, needs, keys)| {
+            let key =
+                |(id, allowed)| Arc::new(Drawn(id, Vec::from_iter::<BTreeSet<_>>(allowed))) as _;
+            let filter = Filter::new(&wanted).unwrap().narrowed(needs);
+            filter.with_keys(keys.into_iter().map(key).collect())
+        })
+    }
+
+    /// A key whose values follow from the row's number.
+    #[derive(Debug)]
+    struct Drawn(u64, Vec<u64>);
+
+    impl Key for Drawn {
+        fn id(&self) -> u128 {
+            self.0.into()
+        }
+
+        fn allowed(&self) -> &[u64] {
+            &self.1
+        }
+
+        fn values(
+            &self,
+            _: ShardId,
+            _: Seq,
+            _: &EventBatch,
+            rows: std::ops::Range<usize>,
+        ) -> Option<Arc<[u64]>> {
+            Some(
+                rows.map(|row| (row as u64 * (self.0 + 1) / 3) % 4)
+                    .collect(),
+            )
+        }
+    }
+
+    #[test]
+    fn filter_is_filed_under_the_part_that_tells_it_from_others() {
+        let mut index = Index::default();
+        let topic = proto::Filter {
+            topics: vec!["track.*".to_owned()],
+            ..proto::Filter::default()
+        };
+        for id in 0..100 {
+            let keys = [Drawn(0, vec![1]), Drawn(1, vec![id + 1])].map(|key| Arc::new(key) as _);
+            index.insert(
+                id,
+                Arc::new(Filter::new(&topic).unwrap().with_keys(keys.into())),
+            );
+        }
+        assert_eq!(index.keys[1].by_value.len(), 98);
     }
 
     /// The values that a condition requires; they may contradict the lists, or be empty.
@@ -272,14 +440,17 @@ mod tests {
                 });
             }
             let batch = builder.finish().unwrap();
-            let mut found = Vec::new();
-            for row in 0..batch.len() {
-                index.find(&batch, row, &mut found).unwrap();
-                let takes = |id: &usize| !gone.contains(id) && filters[*id].wants(batch.texts(row).unwrap());
-                let expected: Vec<_> = (0..filters.len()).filter(takes).map(|id| id as u64).collect();
-                prop_assert_eq!(&found, &expected);
+            let found = index.find(ShardId(0), Seq(1), &batch).unwrap();
+            for (id, filter) in filters.iter().enumerate() {
+                let takes = |row: &usize| {
+                    let value = |key: &dyn Key| key.values(ShardId(0), Seq(1), &batch, *row..row + 1).unwrap()[0];
+                    filter.wants(batch.texts(*row).unwrap()) && filter.keys.iter().all(|key| key.allowed().contains(&value(&**key)))
+                };
+                let rows = Vec::from_iter((0..batch.len()).filter(takes).filter(|_| !gone.contains(&id)));
+                prop_assert_eq!(found.get(&(id as u64)).cloned(), rows.first().map(|first| *first..=rows[rows.len() - 1]));
             }
             (0..filters.len()).for_each(|id| index.remove(id as u64));
+            prop_assert!(!index.has_keys() && index.crowds.is_empty());
             prop_assert!(index.is_empty() && index.topics.is_empty() && index.values.iter().all(HashMap::is_empty));
         }
     }

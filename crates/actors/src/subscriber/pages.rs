@@ -18,9 +18,9 @@ use tokio_util::task::AbortOnDropHandle;
 use watershed_hot::ScanRequest;
 use watershed_memory::{MemoryBudget, Purpose, Reservation};
 use watershed_schema::{EventBatch, Seq, ShardId, TenantId};
-use watershed_supervision::boxed;
 use watershed_supervision::essential;
 
+use super::results::Results;
 use crate::shard::ShardHandle;
 use crate::shard::replica::{Page, ReadError};
 
@@ -44,7 +44,7 @@ struct Inner {
     cache: Mutex<Cache>,
     local_reads: Semaphore,
     remote_reads: Semaphore,
-    turn: Semaphore,
+    results: Results,
 }
 
 /// The position from which a page has all events of the tenant.
@@ -74,10 +74,10 @@ impl Pages {
                 memory: memory.empty(Purpose::Stream),
                 is_expiring: false,
             }),
+            results: Results::new(&memory),
             memory,
             local_reads: Semaphore::new(LOCAL_READS_MAX),
             remote_reads: Semaphore::new(REMOTE_READS_MAX),
-            turn: Semaphore::new(1),
         }))
     }
 
@@ -85,16 +85,10 @@ impl Pages {
         &self.0.memory
     }
 
-    /// Lets one subscriber with a backlog continue per round of the scheduler, so that other
-    /// requests wait for one of them rather than for all.
-    #[boxed]
-    pub async fn take_turn(&self) {
-        let inner = Arc::clone(&self.0);
-        let turn = tokio::spawn(async move {
-            let _turn = inner.turn.acquire().await;
-            tokio::task::yield_now().await;
-        });
-        drop(turn.await);
+    /// The results that its subscribers share.
+    #[must_use]
+    pub fn results(&self) -> &Results {
+        &self.0.results
     }
 
     /// Runs a read of unknown size, from this node's disk or over the network, when few others run.
@@ -140,7 +134,6 @@ impl Pages {
         {
             return Ok(page);
         }
-        self.take_turn().await;
         let key = (shard.id(), tenant.clone(), from);
         match self.cached(&key) {
             Some(page) => Ok(page),

@@ -1,7 +1,6 @@
-//! The values that a condition requires of single columns.
+//! The values that a condition requires of its operands.
 //!
-//! They are derived from `=`, `IN`, `AND` and `OR` over the columns that stream filters use ([`FILTERED`]); the
-//! condition itself is held against the event all the same.
+//! They are derived from `=`, `IN`, `AND` and `OR`. The condition itself is held against the event all the same.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,86 +10,69 @@ use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
 use watershed_schema::Column;
 use watershed_schema::batch::FILTERED;
 
-/// By column; a column that is not there may have any value. Of no texts: nothing meets the condition.
-type Needs = BTreeMap<Column, BTreeSet<String>>;
+/// An operand that is not there may have any value. One without values: nothing meets the condition.
+type Needs<K, V> = BTreeMap<K, BTreeSet<V>>;
+/// The operand and the values of a comparison, if they are known.
+type Compared<'a, K, V> = dyn FnMut(&Expr, &[Expr]) -> Option<(K, BTreeSet<V>)> + 'a;
 
 /// The values that an event must have to match.
-pub(super) fn of(condition: &Expr) -> Vec<(Column, BTreeSet<String>)> {
-    needs(condition).into_iter().collect()
-}
-
-fn needs(condition: &Expr) -> Needs {
+pub(super) fn of<K: Ord, V: Ord>(
+    condition: &Expr,
+    compared: &mut Compared<'_, K, V>,
+) -> Needs<K, V> {
     match condition {
-        Expr::BinaryExpr(BinaryExpr {
-            left,
-            op: Operator::And,
-            right,
-        }) => both(needs(left), needs(right)),
-        Expr::BinaryExpr(BinaryExpr {
-            left,
-            op: Operator::Or,
-            right,
-        }) => either(needs(left), &needs(right)),
-        Expr::BinaryExpr(BinaryExpr {
-            left,
-            op: Operator::Eq,
-            right,
-        }) => equal(left, right)
-            .or_else(|| equal(right, left))
-            .unwrap_or_default(),
+        Expr::BinaryExpr(BinaryExpr { left, op, right }) => match op {
+            Operator::And => both(of(left, compared), of(right, compared)),
+            Operator::Or => either(of(left, compared), of(right, compared)),
+            Operator::Eq => {
+                let one = compared(left, std::slice::from_ref(right));
+                Needs::from_iter(one.or_else(|| compared(right, std::slice::from_ref(left))))
+            }
+            _ => Needs::new(),
+        },
         Expr::InList(InList {
             expr,
             list,
             negated: false,
-        }) => one_of(expr, list).unwrap_or_default(),
+        }) => Needs::from_iter(compared(expr, list)),
         _ => Needs::new(),
     }
 }
 
-fn equal(column: &Expr, value: &Expr) -> Option<Needs> {
-    one_of(column, std::slice::from_ref(value))
-}
-
-/// None when a value is not known, or no text. To be equal to NULL is never true.
-fn one_of(column: &Expr, values: &[Expr]) -> Option<Needs> {
-    let Expr::Column(column) = column else {
-        return None;
-    };
-    let column = Column::from_name(&column.name).filter(|column| FILTERED.contains(column))?;
-    let mut texts = BTreeSet::new();
+/// The texts that one of the columns of filters is compared with. To be equal to NULL is never true.
+pub(super) fn filtered(column: &Expr, values: &[Expr]) -> Option<(Column, BTreeSet<String>)> {
+    let column = Column::from_name(&column.try_as_col()?.name);
+    let (column, mut texts) = (
+        column.filter(|one| FILTERED.contains(one))?,
+        BTreeSet::new(),
+    );
     for value in values {
-        match value {
-            Expr::Literal(ScalarValue::Null, _) => {}
-            Expr::Literal(
-                ScalarValue::Utf8(text)
-                | ScalarValue::Utf8View(text)
-                | ScalarValue::LargeUtf8(text),
-                _,
-            ) => {
-                texts.extend(text.clone());
-            }
-            _ => return None,
+        match value.as_literal()? {
+            ScalarValue::Null => {}
+            text => texts.extend(text.try_as_str()?.map(str::to_owned)),
         }
     }
-    Some(Needs::from([(column, texts)]))
+    Some((column, texts))
 }
 
-fn both(mut left: Needs, right: Needs) -> Needs {
-    for (column, texts) in right {
-        match left.get_mut(&column) {
-            Some(known) => known.retain(|text| texts.contains(text)),
-            None => drop(left.insert(column, texts)),
+fn both<K: Ord, V: Ord>(mut left: Needs<K, V>, right: Needs<K, V>) -> Needs<K, V> {
+    for (operand, values) in right {
+        match left.get_mut(&operand) {
+            Some(known) => known.retain(|value| values.contains(value)),
+            None => drop(left.insert(operand, values)),
         }
     }
     left
 }
 
-/// A column is required only if both sides require it.
-fn either(mut left: Needs, right: &Needs) -> Needs {
-    left.retain(|column, _| right.contains_key(column));
-    for (column, texts) in &mut left {
-        texts.extend(right[column].iter().cloned());
-    }
+/// An operand is required only if both sides require it.
+fn either<K: Ord, V: Ord>(mut left: Needs<K, V>, mut right: Needs<K, V>) -> Needs<K, V> {
+    left.retain(|operand, values| {
+        right
+            .remove(operand)
+            .map(|more| values.extend(more))
+            .is_some()
+    });
     left
 }
 

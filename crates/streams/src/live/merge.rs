@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tokio::time::timeout;
-use watershed_actors::{Cursor, ReadError, Step};
+use watershed_actors::{Cursor, Deletions, ReadError, Step};
 use watershed_memory::{Purpose, Reservation};
 
 use super::place::ResumePoint;
@@ -232,10 +232,13 @@ impl Merge {
         self.queues.iter_mut().map(place).collect()
     }
 
-    /// Frees its memory, and its slot among the tenant's subscriptions.
+    pub(super) fn deletions(&self) -> Deletions {
+        self.stream.subscriber.deletions()
+    }
+
+    /// Frees its memory.
     pub(super) fn stop(&mut self) {
         self.queues.clear();
         self.memory.shrink(usize::MAX);
-        self.stream.slot = None;
     }
 }

@@ -29,27 +29,32 @@ const LATENESS_MAX: Duration = Duration::from_hours(24);
 impl Live {
     /// Computes all windows that were not sent again.
     pub(super) async fn start_again(&mut self) -> Result<(), StreamError> {
-        let mut live = self.request.clone();
-        live.request.start = Some(Start::ResumeToken(self.token().into()));
+        let (mut live, place) = (self.request.clone(), self.place());
+        live.request.start = Some(Start::ResumeToken(
+            self.streams
+                .tokens
+                .write_live(&place, self.query_hash)
+                .into(),
+        ));
         let reclose_us = self.reclose_us.max(Some(self.windows.lock().closed_us()));
         self.merge.stop();
         *self = Self {
             reclose_us,
             reported: self.reported,
-            ..self.streams.live(self.tenant.clone(), live).await?
+            ..self.streams.start_live(self.tenant.clone(), live).await?
         };
         Ok(())
     }
 }
 
 impl Streams {
-    /// Starts or resumes a live query.
-    ///
-    /// # Errors
-    /// When the query is invalid, or its subscription cannot be opened.
     #[boxed]
-    pub async fn live(&self, tenant: TenantId, live: LiveRequest) -> Result<Live, StreamError> {
-        let query_hash = live.hash(&tenant);
+    pub(super) async fn start_live(
+        &self,
+        tenant: TenantId,
+        live: LiveRequest,
+    ) -> Result<Live, StreamError> {
+        let query_hash = hash(&tenant, &live.query());
         let LiveRequest {
             sql,
             every,
@@ -120,17 +125,16 @@ impl Streams {
 }
 
 impl LiveRequest {
-    /// Binds a token to its tenant and query.
-    fn hash(&self, tenant: &TenantId) -> u64 {
+    /// All of it but the start.
+    pub(super) fn query(&self) -> proto::LiveRequest {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-        let query = proto::LiveRequest {
+        proto::LiveRequest {
             sql: self.sql.clone(),
             every_ms: millis(self.every),
             lateness_ms: millis(self.lateness),
             filter: Some(self.request.filter.clone().unwrap_or_default()),
             start: None,
-        };
-        hash(tenant, &query)
+        }
     }
 }
 

@@ -27,7 +27,7 @@ pub(super) async fn open(
     let (mut token, memory) = (live.token, streams.memory().clone());
     let subscribed = JsonMessage {
         kind: "subscribed",
-        members: String::new(),
+        members: "".into(),
         token: token.clone(),
     };
     let rows = live.updates.map(move |update| {
@@ -74,7 +74,7 @@ fn rows_messages(
         };
         Some(JsonMessage {
             kind: "rows",
-            members: format!("\"rows\":[{rows}],\"late\":{late},\"lost\":{lost},{more}"),
+            members: format!("\"rows\":[{rows}],\"late\":{late},\"lost\":{lost},{more}").into(),
             token: token.clone(),
         })
     }))
