@@ -66,6 +66,9 @@ pub(crate) struct Flags {
     /// Let subscribers stay away until the logs are trimmed, and run a live query for each tenant.
     #[arg(long, requires = "deletions")]
     absences: bool,
+    /// Add a subscriber for each of 64 values of an attribute, in each tenant.
+    #[arg(long)]
+    crowd: bool,
     /// Keep the lake in an S3 server that is slow and fails, and spread the events over months.
     #[arg(long)]
     bucket: bool,
@@ -236,6 +239,7 @@ impl Flags {
                 deletes: self.deletions,
                 reroutes: self.reroute,
                 has_absences: self.absences,
+                has_crowd: self.crowd,
             },
             plan: day.map_or_else(|| plan(seed, &bounds), |_| Vec::new()),
             day,

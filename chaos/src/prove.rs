@@ -209,6 +209,7 @@ fn scenario(proof: &Proof, is_broken: bool, run: String, tools: &Tools) -> Scena
         },
         load: Load {
             has_absences: false,
+            has_crowd: false,
             tenants: ["acme", "globex"].map(str::to_owned).to_vec(),
             senders: 2,
             rate: 300,

@@ -43,6 +43,8 @@ pub struct Load {
     pub reroutes: bool,
     /// Whether subscribers stay away for longer than the hot tier, and each tenant has a live query.
     pub has_absences: bool,
+    /// Whether each tenant also has a subscriber for each board, and with absences a second live query.
+    pub has_crowd: bool,
 }
 
 /// Events of a batch.
@@ -130,21 +132,33 @@ impl Workload {
                 let id = place * load.senders + number;
                 senders.spawn(Sender::new(id, tenant, load, Arc::clone(shared)).run(pause));
             }
-            let followed = Arc::new(Followed::new(tenant));
-            following.spawn(subscriber::follow(
-                Arc::clone(&followed),
-                place,
-                load.has_absences,
-                Arc::clone(shared),
-            ));
-            if load.has_absences {
-                following.spawn(live::follow(
-                    Arc::clone(&followed),
-                    place,
-                    Arc::clone(shared),
-                ));
+            let boards = (0..otlp::BOARDS).map(|board| format!("attributes.board = 'r{board}'"));
+            let crowd = load.has_crowd.then(|| Vec::from_iter(boards));
+            for conditions in [vec![String::new()]].into_iter().chain(crowd) {
+                let followed = Arc::new(Followed::new(tenant));
+                let first = place + if conditions.len() > 1 { 1 << 16 } else { 0 };
+                for (condition, number) in conditions
+                    .into_iter()
+                    .zip((first..).step_by(load.tenants.len()))
+                {
+                    let (own, shared) = (Arc::clone(&followed), Arc::clone(shared));
+                    following.spawn(subscriber::follow(
+                        own,
+                        condition,
+                        number,
+                        load.has_absences,
+                        shared,
+                    ));
+                }
+                if load.has_absences {
+                    following.spawn(live::follow(
+                        Arc::clone(&followed),
+                        place,
+                        Arc::clone(shared),
+                    ));
+                }
+                subscribers.push(followed);
             }
-            subscribers.push(followed);
         }
         if load.deletes {
             following.spawn(eraser::run(load.tenants.clone(), Arc::clone(shared)));

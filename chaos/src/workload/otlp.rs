@@ -6,6 +6,7 @@ use std::time::Duration;
 use opentelemetry_proto::tonic::collector::trace::v1::{
     ExportTraceServiceRequest, ExportTraceServiceResponse,
 };
+use opentelemetry_proto::tonic::common::v1::{AnyValue, KeyValue, any_value::Value};
 use opentelemetry_proto::tonic::trace::v1::{ResourceSpans, ScopeSpans, Span};
 use tonic::client::Grpc;
 use tonic::metadata::{Ascii, MetadataValue};
@@ -18,6 +19,8 @@ pub(crate) const TRACES: &str = "/opentelemetry.proto.collector.trace.v1.TraceSe
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Some of a trace, so that a high-volume tenant's batches go to several shards.
 const SPANS_OF_A_TRACE: u64 = 4;
+/// The values of the attribute `board`.
+pub(super) const BOARDS: u64 = 64;
 
 /// A way to one node, which connects when it is used.
 #[derive(Clone, Debug)]
@@ -87,6 +90,13 @@ pub(crate) fn spans(ids: Range<u64>, times: Times) -> ExportTraceServiceRequest 
         name: "chaos".to_owned(),
         start_time_unix_nano: times.start_ns(id),
         end_time_unix_nano: times.start_ns(id) + 500_000,
+        attributes: vec![KeyValue {
+            key: "board".to_owned(),
+            value: Some(AnyValue {
+                value: Some(Value::StringValue(format!("r{}", id % BOARDS))),
+            }),
+            ..KeyValue::default()
+        }],
         ..Span::default()
     };
     let scope_spans = ScopeSpans {

@@ -32,8 +32,6 @@ pub struct Followed {
 #[derive(Debug, Default)]
 struct State {
     rows: Vec<Row>,
-    /// Behind the last row.
-    token: Option<bytes::Bytes>,
     gaps: Vec<String>,
     /// Errors that are no lost connection, and how often each came.
     errors: BTreeMap<String, u64>,
@@ -114,13 +112,7 @@ impl Followed {
         }
     }
 
-    fn start(&self) -> Start {
-        let mut state = self.state();
-        state.resumed += 1;
-        state.token.clone().map_or(Start::Earliest, Start::Token)
-    }
-
-    fn take(&self, item: Item) {
+    fn take(&self, item: Item) -> Start {
         let mut state = self.state();
         if let Some(lost) = item.lost {
             state
@@ -137,7 +129,7 @@ impl Followed {
             .into_iter()
             .map(|(seq, event)| (seq, event.span_id.as_deref().and_then(id_of)));
         state.rows.extend(seen.map(row));
-        state.token = Some(item.resume_token);
+        Start::Token(item.resume_token)
     }
 
     pub(super) fn complain(&self, error: String) {
@@ -145,14 +137,20 @@ impl Followed {
     }
 }
 
-/// Follows until the run is over.
+/// Follows until the run is over. Several may fill one [`Followed`], if each event meets one of their conditions.
 pub(super) async fn follow(
     followed: Arc<Followed>,
+    where_sql: String,
     number: u64,
     stays_away: bool,
     shared: Arc<Shared>,
 ) {
     let mut random = Random::new(shared.seed, STREAM + number);
+    let filter = Filter {
+        where_sql,
+        ..Filter::default()
+    };
+    let mut start = Start::Earliest;
     while !shared.all_stop.load(Ordering::Relaxed) {
         let endpoint = &shared.endpoints[random.place(shared.endpoints.len())];
         // It leaves a good node, too: going on elsewhere must always work.
@@ -161,7 +159,7 @@ pub(super) async fn follow(
             let client = client
                 .with_tenant(&followed.tenant)
                 .expect("invariant: a tenant's name is ASCII");
-            follow_one(&followed, &client, leaves).await;
+            follow_one(&followed, &client, &filter, &mut start, leaves).await;
             if stays_away && random.once_in(3) {
                 timeout(ABSENCE_MAX, stay_away(&followed, &client, &shared))
                     .await
@@ -188,11 +186,18 @@ async fn stay_away(followed: &Followed, client: &Client, shared: &Shared) {
     }
 }
 
-async fn follow_one(followed: &Followed, client: &Client, leaves: Instant) {
-    let mut stream = client.subscribe(Filter::default(), followed.start());
+async fn follow_one(
+    followed: &Followed,
+    client: &Client,
+    filter: &Filter,
+    start: &mut Start,
+    leaves: Instant,
+) {
+    followed.state().resumed += 1;
+    let mut stream = client.subscribe(filter.clone(), start.clone());
     while Instant::now() < leaves {
         match timeout(SILENCE_MAX, stream.next()).await {
-            Ok(Some(Ok(item))) => followed.take(item),
+            Ok(Some(Ok(item))) => *start = followed.take(item),
             Ok(Some(Err(error))) => return followed.complain(error.to_string()),
             Ok(None) | Err(_) => return,
         }

@@ -133,6 +133,14 @@ mod long {
     }
 
     #[test]
+    fn crowd_of_subscribers_gets_each_event_once() {
+        let seed = seed(14);
+        run_line(&format!(
+            "--seed {seed} --duration 40s --rate 200 --crowd --deletions --absences"
+        ));
+    }
+
+    #[test]
     fn kills_and_power_cuts_raise_no_alarm_of_damage() {
         let seed = seed(14);
         run_line(&format!(
