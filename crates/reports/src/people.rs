@@ -140,18 +140,10 @@ impl Reader {
                 "json_get(attributes, 'user.email')",
             ]
             .map(has);
-            // Each of these scans can skip most rows, and one with all conditions could not.
-            let scans = [
-                format!("actor_id = {exact} OR anonymous_id = {exact}"),
-                name,
-                format!("event_name = 'identify' AND ({id} OR {email})"),
-                format!("event_source = 'sentry' AND {reported}"),
-            ]
-            .map(|found| format!("SELECT person_id, timestamp FROM events WHERE {found}"));
             let sql = format!(
-                "SELECT person_id AS id FROM ({}) WHERE person_id IS NOT NULL
-                 GROUP BY 1 ORDER BY person_id = {exact} DESC, max(timestamp) DESC LIMIT {LISTED_MAX}",
-                scans.join(" UNION ALL ")
+                "SELECT person_id AS id FROM events WHERE person_id IS NOT NULL AND (actor_id = {exact} OR anonymous_id = {exact}
+                   OR {name} OR event_name = 'identify' AND ({id} OR {email}) OR event_source = 'sentry' AND {reported})
+                 GROUP BY 1 ORDER BY person_id = {exact} DESC, max(timestamp) DESC LIMIT {LISTED_MAX}"
             );
             self.ids(sql).await?
         };
