@@ -16,6 +16,7 @@ use datafusion::physical_plan::projection::ProjectionExec;
 use serde::{Deserialize, Serialize};
 use watershed_schema::Placeholders;
 
+use super::Pack;
 use super::writer::Writer;
 use crate::plans::Plan;
 
@@ -120,7 +121,15 @@ impl Accumulator for Packs {
 
     fn merge_batch(&mut self, states: &[ArrayRef]) -> Result<()> {
         for state in states[0].as_binary::<i32>().iter().flatten() {
-            self.state.extend_from_slice(state);
+            if self.keep == Keep::All {
+                self.state.extend_from_slice(state);
+                continue;
+            }
+            for pack in Pack::all(state) {
+                if self.writer.merge(&pack?)? {
+                    self.finish_pack()?;
+                }
+            }
         }
         Ok(())
     }

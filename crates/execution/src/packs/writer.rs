@@ -16,6 +16,8 @@ const PLACE_COLUMNS: usize = 5;
 /// A writer that has more is full. It checks that after every few rows.
 const BYTES_MAX: usize = 16 << 20;
 const CHECKED_ROWS: usize = 64;
+/// The same for one that merges packs.
+const MERGED_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Debug, Default)]
 pub(super) struct Writer {
@@ -76,10 +78,7 @@ impl Writer {
             let device = || Some((text(devices, row).filter(is_real)?, Who::Device));
             let actor = (user.or_else(device)).map(|(id, who)| (Key::of(id), who));
             let actor = actor.unwrap_or((Key::default(), Who::Unknown));
-            let number = *self.numbers.entry(actor).or_insert_with(|| {
-                self.actors.push(actor);
-                narrow(self.actors.len() - 1)
-            });
+            let number = self.number(actor);
             let event = Event {
                 at_us: times.value(row),
                 seq: if seqs.is_valid(row) {
@@ -104,6 +103,30 @@ impl Writer {
             }
         }
         None
+    }
+
+    /// Adds the events of a pack, and returns whether it is full.
+    pub(super) fn merge(&mut self, pack: &Pack<'_>) -> Result<bool> {
+        let columns = pack.kinds()?;
+        self.texts.resize_with(columns.len(), Default::default);
+        let own = |row| columns.iter().map(move |all| text(all.as_string(), row));
+        let kinds = Vec::from_iter((0..columns[0].len()).map(|row| self.kind(own(row))));
+        for (head, bytes) in pack.runs() {
+            let number = self.number((head.key, head.who));
+            for at in 0..head.events {
+                let event = pack.format.read(&bytes[at * pack.format.event_bytes..]);
+                let kind = kinds[event.kind as usize];
+                self.events.push((number, Event { kind, ..event }));
+            }
+        }
+        Ok(self.bytes() > MERGED_BYTES_MAX)
+    }
+
+    fn number(&mut self, actor: (Key, Who)) -> u32 {
+        *self.numbers.entry(actor).or_insert_with(|| {
+            self.actors.push(actor);
+            narrow(self.actors.len() - 1)
+        })
     }
 
     fn members_of(&mut self, json: &str) -> Range<usize> {

@@ -26,9 +26,10 @@ use super::ahead::Ahead;
 use super::recipe::Recipe;
 use super::stored;
 use super::times::Times;
-use super::units::{Rows, Unit};
+use super::units::{DAYS, DAYS_AND_HOURS, Rows, Unit, WEEKS};
 use crate::Progress;
 use crate::limits::checkpoint;
+use crate::packs::aggregate::Keep;
 use crate::plans::Plan;
 use crate::runtime::{Scope, check_cancelled, cores, width};
 use crate::scan::lake::portable::{FilePart, LakeScan};
@@ -67,6 +68,19 @@ impl Gather {
             ahead: None,
             recent_us: None,
         })
+    }
+
+    fn units(&self, times: Times) -> Vec<Arc<Unit>> {
+        let is_prepared = self.is_prepared();
+        let periods_us = match self.recipe.packer() {
+            Some(packer) if packer.keep == Keep::All => &[],
+            Some(_) => WEEKS,
+            None if is_prepared => DAYS,
+            None => DAYS_AND_HOURS,
+        };
+        let now_us = chrono::Utc::now().timestamp_micros();
+        let units = Unit::all(&self.parts, times, now_us, is_prepared, periods_us);
+        units.into_iter().map(Arc::new).collect()
     }
 
     pub fn start(self: Arc<Self>, context: Arc<TaskContext>) -> SendableRecordBatchStream {
@@ -141,16 +155,10 @@ impl Run {
         if let Some((ahead, recent_us)) = gather.ahead.as_ref().zip(gather.recent_us) {
             return self.prepare(ahead, recent_us).await;
         }
-        let now_us = chrono::Utc::now().timestamp_micros();
-        let (is_prepared, has_periods) = (gather.is_prepared(), gather.recipe.packer().is_none());
-        let units = Unit::all(
-            &gather.parts,
-            gather.times,
-            now_us,
-            is_prepared,
-            has_periods,
-        );
-        let mut units = Vec::from_iter(units.into_iter().map(Arc::new));
+        let mut units = gather.units(gather.times);
+        if gather.recipe.packer().is_some() {
+            units = self.without_unprepared_periods(&units);
+        }
         let Some(ahead) = &gather.ahead else {
             return self.merged(units, false, false).await.map(drop);
         };
@@ -161,6 +169,20 @@ impl Run {
             ahead.lock().finished.insert(hash);
         }
         Ok(())
+    }
+
+    /// Merging packs costs more than reading them, so only the work ahead does it.
+    fn without_unprepared_periods(&self, units: &[Arc<Unit>]) -> Vec<Arc<Unit>> {
+        let own = |unit: &Arc<Unit>| match &unit.rows {
+            Rows::Period(units) if !self.has(unit) => self.without_unprepared_periods(units),
+            _ => vec![Arc::clone(unit)],
+        };
+        units.iter().flat_map(own).collect()
+    }
+
+    fn has(&self, unit: &Unit) -> bool {
+        let Gather { recipe, pinned, .. } = &*self.gather;
+        pinned.states().has(&recipe.tenant, self.key(unit))
     }
 
     fn key(&self, unit: &Unit) -> u128 {

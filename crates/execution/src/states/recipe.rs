@@ -145,7 +145,7 @@ impl Recipe {
         Ok((recipe, times))
     }
 
-    /// The states of a packer do not shrink when they are merged or compressed.
+    /// The packer, if its states are packs. These hardly shrink when they are compressed.
     pub(super) fn packer(&self) -> Option<&Packer> {
         Packer::of(&self.calls)
     }

@@ -1,16 +1,21 @@
-//! The sets of rows that have a state: days, hours, files and slices. Pure.
+//! The sets of rows that have a state: weeks, days, hours, files and slices. Pure.
 
 use std::collections::BTreeMap;
 use std::hash::Hash as _;
 use std::sync::Arc;
 
+use watershed_schema::DAY_US;
 use xxhash_rust::xxh3::{Xxh3, xxh3_128};
 
 use super::times::Times;
 use crate::runtime::cores;
 use crate::scan::lake::portable::FilePart;
 
-const PERIODS_US: [i64; 2] = [watershed_schema::DAY_US, 3_600_000_000];
+pub(super) const DAYS_AND_HOURS: &[i64] = &[DAY_US, 3_600_000_000];
+/// A settled hour has few files. To merge and keep their states costs more than to read them.
+pub(super) const DAYS: &[i64] = &[DAY_US];
+/// The periods of packs that shrink when they are merged, because their actors return on other days.
+pub(super) const WEEKS: &[i64] = &[32 * DAY_US, 8 * DAY_US];
 /// The start of a range soon moves into the files in this fraction of it.
 const OLDEST_SHARE: i64 = 16;
 
@@ -50,7 +55,7 @@ impl Unit {
         times: Times,
         now_us: i64,
         is_prepared: bool,
-        has_periods: bool,
+        periods_us: &[i64],
     ) -> Vec<Self> {
         let bounds = || {
             parts
@@ -78,12 +83,6 @@ impl Unit {
         let ended = Times {
             to_us: times.to_us.into_iter().chain([now_us]).min(),
             ..times
-        };
-        // A settled hour has few files. To merge and keep their states costs more than to read them.
-        let periods_us = match (has_periods, is_prepared) {
-            (false, _) => &[],
-            (true, true) => &PERIODS_US[..1],
-            (true, false) => &PERIODS_US,
         };
         in_periods(files.collect(), periods_us, ended)
     }
@@ -131,10 +130,10 @@ fn in_periods(
         let is_within = bounds.is_some() && range.cutting(bounds).is_some_and(Times::is_unbounded);
         let units = in_periods(files, shorter, range);
         if is_within && units.len() > 1 {
-            let mut hasher = Xxh3::new();
-            units.iter().for_each(|unit| unit.hash.hash(&mut hasher));
+            // The order of the files does not matter.
+            let sum = (units.iter()).fold(0, |sum, unit| unit.hash.wrapping_add(sum));
             all.push(Unit {
-                hash: hasher.digest128(),
+                hash: xxh3_128(&sum.to_le_bytes()),
                 times: Times::default(),
                 rows: Rows::Period(units.into_iter().map(Arc::new).collect()),
             });

@@ -24,6 +24,8 @@ use disk::Disk;
 pub const STATE_CACHE_BYTES_DEFAULT: usize = 128 << 20;
 /// The largest state has this fraction of the size.
 const STATE_SHARE: usize = 32;
+/// A state of several files may be as large as those of this many.
+const FILES_MAX: usize = 4;
 
 /// A cache of states. Clones share it.
 #[derive(Clone, Debug)]
@@ -75,7 +77,7 @@ impl States {
         self.disk = Folder::open(disk, "states").map(|folder| Arc::new(Disk { folder, build }));
     }
 
-    /// The size of the largest state that is worth keeping.
+    /// The size of the largest state of one file that is worth keeping.
     #[must_use]
     pub fn state_bytes_max(&self) -> usize {
         self.bytes_max / STATE_SHARE
@@ -124,7 +126,7 @@ impl States {
         paths: &[String],
         is_spare: bool,
     ) -> bool {
-        if value.len() > self.state_bytes_max() {
+        if value.len() > self.state_bytes_max() * paths.len().clamp(1, FILES_MAX) {
             return false;
         }
         let files = paths.iter().map(|path| folder::name(path)).collect();

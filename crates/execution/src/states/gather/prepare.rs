@@ -10,17 +10,20 @@ use parking_lot::Mutex;
 use watershed_lake::FileToRead;
 
 use super::{Computed, Gather, Run, State};
-use crate::runtime::check_cancelled;
+use crate::runtime::{Scope, check_cancelled};
 use crate::scan::lake::portable::FilePart;
 use crate::states::ahead::{Ahead, Preparation, RECENT_US};
 use crate::states::recipe::Recipe;
 use crate::states::stored;
 use crate::states::times::Times;
-use crate::states::units::Unit;
+use crate::states::units::{Rows, Unit};
 
 /// With more partitions or larger states in a file, each visit computes those of its own.
 const PARTITIONS_MAX: usize = 512;
 const PARTITIONS_BYTES_MAX: usize = 32 << 20;
+/// The packs of a period are not merged if they are larger than this, or than this fraction of the free memory.
+const PERIOD_BYTES_MAX: usize = 32 << 20;
+const PERIOD_SHARE: usize = 8;
 
 fn last_us(part: &FilePart) -> i64 {
     part.file.statistics.times_us().map_or(0, |(_, last)| last)
@@ -79,7 +82,53 @@ impl Run {
                 Err(error) => result = Err(error),
             }
         }
+        if recipe.packer().is_some() && result.is_ok() {
+            let units = self.gather.units(Times::default());
+            self.prepare_periods(ahead, &units).await?;
+        }
         result
+    }
+
+    /// Merges the packs of each period, after those of the shorter ones in it.
+    async fn prepare_periods(&self, ahead: &Mutex<Ahead>, units: &[Arc<Unit>]) -> Result<()> {
+        let (states, tenant) = (self.gather.pinned.states(), &self.gather.recipe.tenant);
+        for period in units {
+            let Rows::Period(units) = &period.rows else {
+                continue;
+            };
+            if self.has(period) {
+                continue;
+            }
+            Box::pin(self.prepare_periods(ahead, units)).await?;
+            if !ahead.lock().needs(period.hash) {
+                continue;
+            }
+            check_cancelled()?;
+            if let Some(state) = unless_exhausted(self.of_cached(units).await)? {
+                self.keep(period, &state, false).await?;
+            }
+            for unit in units.iter().chain([period]) {
+                states.release(tenant, self.key(unit), true).await;
+            }
+            ahead.lock().finished.insert(period.hash);
+        }
+        Ok(())
+    }
+
+    /// The states of these units as one; `None` if one is missing, or they are too large.
+    async fn of_cached(&self, units: &[Arc<Unit>]) -> Result<Option<State>> {
+        let bytes_max = PERIOD_BYTES_MAX.min(Scope::current().spare_bytes() / PERIOD_SHARE);
+        let mut all = State::empty();
+        for unit in units {
+            let Some(State { batches, .. }) = self.cached(unit).await? else {
+                return Ok(None);
+            };
+            if !batches.into_iter().all(|batch| all.add(batch, bytes_max)) {
+                return Ok(None);
+            }
+        }
+        let plan = self.gather.recipe.over_states(all.batches)?;
+        Ok(self.compute(plan, bytes_max).await?.whole())
     }
 
     async fn prepare_file(self: &Arc<Self>, part: &FilePart, recent_us: i64) -> Result<()> {
@@ -87,7 +136,7 @@ impl Run {
             return self.prepare_partitions(part).await;
         }
         let (states, tenant) = (self.gather.pinned.states(), &self.gather.recipe.tenant);
-        let has = |unit: &Unit| states.has(tenant, self.key(unit));
+        let has = |unit: &Unit| self.has(unit);
         let file = Arc::new(Unit::uncut(part));
         if has(&file) && last_us(part) < recent_us - RECENT_US {
             return Ok(());
@@ -122,12 +171,7 @@ impl Run {
         if states.has(&recipe.tenant, self.key_in(recipe.shared_key, &file)) {
             return Ok(());
         }
-        let all = match self.of_all_partitions(part).await {
-            Err(error) if matches!(error.find_root(), DataFusionError::ResourcesExhausted(_)) => {
-                None
-            }
-            all => all?,
-        };
+        let all = unless_exhausted(self.of_all_partitions(part).await)?;
         let mut partitions = BTreeMap::<_, Vec<_>>::new();
         for batch in all.iter().flat_map(|all| &all.batches) {
             let names = batch.column(0).as_string::<i32>().iter().enumerate();
@@ -180,9 +224,24 @@ impl Run {
         recipe.partition = None;
         let parts = std::slice::from_ref(part);
         let plan = recipe.over_rows(&self.gather.pinned, parts, Times::default(), &self.context)?;
-        Ok(match self.compute(plan, PARTITIONS_BYTES_MAX).await? {
-            Computed::Whole(all) => Some(all),
-            Computed::TooLarge(..) => None,
-        })
+        Ok(self.compute(plan, PARTITIONS_BYTES_MAX).await?.whole())
+    }
+}
+
+impl Computed {
+    fn whole(self) -> Option<State> {
+        match self {
+            Self::Whole(state) => Some(state),
+            Self::TooLarge(..) => None,
+        }
+    }
+}
+
+fn unless_exhausted(state: Result<Option<State>>) -> Result<Option<State>> {
+    match state {
+        Err(error) if matches!(error.find_root(), DataFusionError::ResourcesExhausted(_)) => {
+            Ok(None)
+        }
+        state => state,
     }
 }

@@ -2,6 +2,7 @@
 
 mod details;
 mod packs;
+mod returning;
 mod summaries;
 
 use std::sync::Arc;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use watershed_lake::storage::Files;
 use watershed_query::{Engine, Limits, Optimization, WorkAhead};
 use watershed_reports::{Analytics as _, time};
-use watershed_schema::{BatchBuilder, Column, Placeholders, TenantId};
+use watershed_schema::{BatchBuilder, Column, DAY_US, Placeholders, TenantId};
 
 use super::{END_US, HOUR_US, LIMITS, SHARD, Shop, TRACES, disk_cache, open_with, reader};
 use crate::scans::answers::count_decoded;
@@ -17,9 +17,20 @@ use crate::support::cluster::cluster;
 use crate::support::spill_settings;
 
 const NAMES: [&str; 4] = ["a", "b", "c", "identify"];
+/// An event whose number is higher by this is a day older.
+const DAY_EARLIER: i64 = 3_000 * TRACES;
 
 fn add(batch: &mut BatchBuilder, tenant: &str, n: i64) {
     add_among(batch, tenant, n, 300);
+}
+
+/// Also on some days of five earlier weeks, whose links and traits are merged.
+fn add_weeks(batch: &mut BatchBuilder, tenant: &str, n: i64) {
+    add(batch, tenant, n);
+    if n < TRACES {
+        let days = [1, 2, 9, 20, 21, 33, 34][usize::try_from(n % 7).expect("small")];
+        add(batch, tenant, n + days * DAY_EARLIER);
+    }
 }
 
 /// Both tenants have the same anonymous ids, with other users. Some spans have the name of a step.
@@ -49,10 +60,8 @@ fn add_among(batch: &mut BatchBuilder, tenant: &str, n: i64, devices: u16) {
             row.str(Column::Ns, tenant);
             row.str(Column::EventType, kind);
             row.str(Column::EventName, name);
-            row.int(
-                Column::Timestamp,
-                n % (3 * TRACES) * HOUR_US / TRACES + part / 2,
-            );
+            let at_us = n % (3 * TRACES) * HOUR_US / TRACES + part / 2;
+            row.int(Column::Timestamp, at_us - n / DAY_EARLIER * DAY_US);
             row.str(Column::ResourceNs, place);
             row.str(Column::HttpUserAgent, agent);
             row.json(Column::Properties, &json!({ "plan": plan }).to_string());
@@ -229,7 +238,7 @@ async fn compare_with_sql(engine: &Engine, general: &Engine) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn packs_agree_with_the_events_also_after_late_ones_an_erasure_and_damage() {
-    let mut shop = Shop::of(add).await;
+    let mut shop = Shop::of(add_weeks).await;
     let mut random = Rng::with_seed(watershed_test_support::seed(1));
     let has = |shop: &Shop, user: &str| shop.states().iter().any(|state| state.contains(user));
     shop.prepare(END_US).await;
