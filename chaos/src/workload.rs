@@ -133,10 +133,10 @@ impl Workload {
                 senders.spawn(Sender::new(id, tenant, load, Arc::clone(shared)).run(pause));
             }
             let boards = (0..otlp::BOARDS).map(|board| format!("attributes.board = 'r{board}'"));
-            let crowd = load.has_crowd.then(|| Vec::from_iter(boards));
-            for conditions in [vec![String::new()]].into_iter().chain(crowd) {
-                let followed = Arc::new(Followed::new(tenant));
-                let first = place + if conditions.len() > 1 { 1 << 16 } else { 0 };
+            let crowd = (load.has_crowd).then(|| ("crowd", place + (1 << 16), boards.collect()));
+            let plain = ("subscription", place, vec![String::new()]);
+            for (reader, first, conditions) in [plain].into_iter().chain(crowd) {
+                let followed = Arc::new(Followed::new(reader, tenant));
                 for (condition, number) in conditions
                     .into_iter()
                     .zip((first..).step_by(load.tenants.len()))

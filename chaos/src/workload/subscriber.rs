@@ -25,6 +25,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The events that a subscription received.
 #[derive(Debug)]
 pub struct Followed {
+    reader: &'static str,
     tenant: String,
     state: Mutex<State>,
 }
@@ -41,8 +42,9 @@ struct State {
 }
 
 impl Followed {
-    pub(super) fn new(tenant: &str) -> Self {
+    pub(super) fn new(reader: &'static str, tenant: &str) -> Self {
         Self {
+            reader,
             tenant: tenant.to_owned(),
             state: Mutex::default(),
         }
@@ -96,7 +98,7 @@ impl Followed {
             .map(|(error, times)| format!("{error} ({times} times)"));
         errors
             .chain(state.gaps.iter().cloned())
-            .map(|report| format!("subscription of {}: {report}", self.tenant))
+            .map(|report| format!("{} of {}: {report}", self.reader, self.tenant))
             .collect()
     }
 
@@ -105,7 +107,7 @@ impl Followed {
     pub fn read(&self) -> Read {
         let rows = self.state().rows.clone();
         Read {
-            reader: "subscription".to_owned(),
+            reader: self.reader.to_owned(),
             tenant: self.tenant.clone(),
             moment: Moment::Final,
             rows,

@@ -135,9 +135,10 @@ mod long {
     #[test]
     fn crowd_of_subscribers_gets_each_event_once() {
         let seed = seed(14);
-        run_line(&format!(
+        let report = run_line(&format!(
             "--seed {seed} --duration 40s --rate 200 --crowd --deletions --absences"
         ));
+        assert_contains(&report["readers"].to_string(), "\"crowd\"");
     }
 
     #[test]
