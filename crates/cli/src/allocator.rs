@@ -6,8 +6,8 @@
 
 use watershed_allocator as _;
 
-/// `MALLOC_CONF` overrides these. Archiving frees memory in blocks of all sizes: two arenas that
-/// return it within a second keep a small node small.
-#[unsafe(export_name = "malloc_conf")]
-static SETTINGS: &[u8; 70] =
-    b"narenas:2,dirty_decay_ms:1000,muzzy_decay_ms:0,background_thread:true\0";
+/// `MALLOC_CONF` (on macOS `_RJEM_MALLOC_CONF`) overrides these. Archiving frees memory in blocks
+/// of all sizes: two arenas that return it within a second keep a small node small.
+#[cfg_attr(target_os = "macos", unsafe(export_name = "_rjem_malloc_conf"))]
+#[cfg_attr(not(target_os = "macos"), unsafe(export_name = "malloc_conf"))]
+static SETTINGS: &[u8; 47] = b"narenas:2,dirty_decay_ms:1000,muzzy_decay_ms:0\0";

@@ -1,4 +1,4 @@
-//! The memory limit that Linux sets for this process.
+//! The memory limit that the system sets for this process.
 
 use std::fs::read_to_string;
 use std::path::Path;
@@ -7,7 +7,21 @@ use std::path::Path;
 /// ancestors. `None` on systems that report neither.
 #[must_use]
 pub fn process_limit_bytes() -> Option<usize> {
+    #[cfg(target_os = "macos")]
+    if let Some(bytes) = physical_of_mac() {
+        return Some(bytes);
+    }
     limit_below(Path::new("/"))
+}
+
+#[cfg(target_os = "macos")]
+#[expect(unsafe_code, reason = "the standard library has no sysctl")]
+fn physical_of_mac() -> Option<usize> {
+    let (mut bytes, mut size) = (0_u64, size_of::<u64>());
+    let (name, value) = (c"hw.memsize".as_ptr(), (&raw mut bytes).cast());
+    // SAFETY: The call writes at most `size` bytes to `value`, and their number to `size`.
+    let status = unsafe { libc::sysctlbyname(name, value, &raw mut size, std::ptr::null_mut(), 0) };
+    usize::try_from(bytes).ok().filter(|_| status == 0)
 }
 
 fn limit_below(root: &Path) -> Option<usize> {

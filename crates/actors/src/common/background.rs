@@ -37,5 +37,5 @@ fn step_back() {
     }
 }
 
-/// Of 99; the default is 49 (niceness 0).
-const PRIORITY: u8 = 33;
+/// The default is 49 of 99 (niceness 0). macOS takes the number as it is, and its default is 31.
+const PRIORITY: u8 = if cfg!(target_os = "macos") { 25 } else { 33 };
