@@ -8,8 +8,8 @@ use watershed_supervision::boxed;
 
 use crate::failure::Failures;
 use crate::{
-    FacetsRequest, FacetsResponse, LogPatterns, Outliers, Persons, PersonsWanted, Population,
-    Selection, Service, SessionSummary, Unmatched, WebVitals,
+    FacetsRequest, FacetsResponse, LogPatterns, Outliers, Persons, PersonsWanted, Selection,
+    Service, SessionSummary, Unmatched, WebVitals,
 };
 
 impl Service {
@@ -53,13 +53,14 @@ impl Service {
         .await
     }
 
-    /// Tells why a search finds nothing among the events of a selection, as far as that is quick.
+    /// Tells why a search finds nothing among the events of a selection, as far as it finds that within `patience`.
     #[boxed]
     pub async fn unmatched(
         &self,
         caller: &Caller,
         within: &Selection,
         search: &str,
+        patience: std::time::Duration,
     ) -> Result<Unmatched, Refusal> {
         self.report(caller, |reader| async move {
             for text in [search, &within.search] {
@@ -68,7 +69,7 @@ impl Service {
             let mut known = Unmatched::default();
             let all = reader.unmatched(within, search, &mut known);
             // The answer is all that is known by then.
-            tokio::time::timeout(Population::DEADLINE, all).await.ok();
+            tokio::time::timeout(patience, all).await.ok();
             Ok(known)
         })
         .await

@@ -48,7 +48,9 @@ async fn unmatched(
 ) -> Result<Json<Unmatched>, ApiError> {
     let range = TimeRange::of(&asked.since, &asked.from, &asked.to, &asked.timezone)?;
     let within = range.selection(asked.within)?;
-    Ok(Json(service.unmatched(&caller, &within, &asked.q).await?))
+    // This request asks for nothing else, so only the deadline of queries limits it.
+    let found = service.unmatched(&caller, &within, &asked.q, std::time::Duration::MAX);
+    Ok(Json(found.await?))
 }
 
 #[derive(Default, Deserialize, JsonSchema)]

@@ -123,8 +123,8 @@ pub(super) async fn explain_search(
         from_us: times.from_ms * 1_000,
         to_us: times.to_ms * 1_000 + 999,
     };
-    let found = call.service.unmatched(&call.caller, &within, search).await;
-    if let Some(note) = found.ok().and_then(|found| found.note()) {
+    let found = (call.service).unmatched(&call.caller, &within, search, Population::DEADLINE);
+    if let Some(note) = found.await.ok().and_then(|found| found.note()) {
         report.note(format!("Note: {note}"));
     }
 }
