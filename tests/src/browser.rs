@@ -1,9 +1,10 @@
 //! Scripts of `foreign/browser`, which drive a real browser.
 
 use std::path::Path;
-use std::process::Command;
 
 use serde_json::Value;
+
+use crate::needs;
 
 /// Runs a script to its end; what it printed.
 ///
@@ -14,8 +15,8 @@ pub fn run(script: &str, arguments: &[&str]) -> Value {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("foreign/browser")
         .join(script);
-    let mut node = Command::new("node");
-    node.current_dir(crate::target().join("foreign/browser"))
+    let mut node = needs::program("node");
+    node.current_dir(needs::foreign("browser"))
         .arg(path)
         .args(arguments);
     let output = node

@@ -3,6 +3,8 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, ChildStdout, Command, Stdio};
 
+use crate::needs;
+
 /// `Content-Type` of OTLP as protobuf.
 pub const PROTOBUF: &str = "Content-Type: application/x-protobuf";
 
@@ -50,7 +52,7 @@ pub fn post(url: &str, headers: &[&str], body: &[u8]) -> Answer {
 /// When there is no curl, or it was refused.
 #[must_use]
 pub fn post_bytes(url: &str, headers: &[&str], text: &str) -> Vec<u8> {
-    let mut curl = Command::new("curl");
+    let mut curl = needs::program("curl");
     curl.args([
         "--silent",
         "--show-error",
@@ -120,7 +122,7 @@ pub fn options(url: &str, headers: &[&str]) -> Answer {
 }
 
 fn curl(url: &str) -> Command {
-    let mut curl = Command::new("curl");
+    let mut curl = needs::program("curl");
     curl.args([
         "--silent",
         "--show-error",
@@ -164,7 +166,7 @@ impl Lines {
     /// When there is no curl.
     #[must_use]
     pub fn open(url: &str) -> Self {
-        let mut curl = Command::new("curl");
+        let mut curl = needs::program("curl");
         curl.args(["--silent", "--no-buffer", "--max-time", "60", url]);
         Self::of(&mut curl)
     }
@@ -175,7 +177,7 @@ impl Lines {
     /// When there is no curl.
     #[must_use]
     pub fn post(url: &str, headers: &[&str], body: &str) -> Self {
-        let mut curl = Command::new("curl");
+        let mut curl = needs::program("curl");
         curl.args([
             "--silent",
             "--no-buffer",

@@ -10,7 +10,7 @@ use watershed_client::Client;
 use crate::mariadb::Mariadb;
 use crate::postgres::Postgres;
 use crate::server::Server;
-use crate::{number, until};
+use crate::{needs, number, until};
 
 /// Java alone takes half a minute to start on a machine with other work.
 const END_DEADLINE: Duration = Duration::from_secs(180);
@@ -146,7 +146,7 @@ impl Engine {
         fs::create_dir_all(folder).expect("a folder");
         let Database { connector, port } = from.into();
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("foreign/send_debezium.py");
-        let mut command = Command::new(crate::target().join("foreign/debezium/bin/python"));
+        let mut command = Command::new(needs::foreign("debezium/bin/python"));
         // It writes a log into its working directory.
         command
             .current_dir(folder)

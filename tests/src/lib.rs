@@ -28,7 +28,7 @@ use arrow::array::AsArray;
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type};
 use watershed_client::{Client, Error};
-pub use watershed_test_support::{binary, seed, target, until};
+pub use watershed_test_support::{binary, needs, seed, target, until};
 
 /// Repeats a request while its error is retryable, for example during an election.
 ///

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
+use crate::needs;
 use crate::ports::free_port;
 
 /// Where Debian keeps its programs.
@@ -65,7 +66,7 @@ impl Home {
     fn program(&self, name: &str) -> Command {
         let path = match self.release {
             Release::Debian => Path::new(PROGRAMS).join(name),
-            Release::Newest => crate::target().join("foreign/postgresql/bin").join(name),
+            Release::Newest => needs::foreign("postgresql/bin").join(name),
         };
         assert!(
             path.exists(),

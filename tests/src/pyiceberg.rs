@@ -4,6 +4,8 @@ use std::ffi::OsStr;
 use std::path::Path;
 use std::process::Command;
 
+use crate::needs;
+
 /// The table as PyIceberg reads it, and the files as pyarrow reads them.
 ///
 /// # Panics
@@ -34,7 +36,7 @@ pub fn read_table(data_dir: &Path, table: &str) -> serde_json::Value {
 /// When it fails.
 pub fn run<const N: usize>(script: &str, arguments: [&OsStr; N]) -> serde_json::Value {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("foreign");
-    let mut command = Command::new(crate::target().join("foreign/python/bin/python"));
+    let mut command = Command::new(needs::foreign("python/bin/python"));
     command.arg(folder.join(script)).args(arguments);
     let output = command
         .output()

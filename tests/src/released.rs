@@ -7,10 +7,11 @@ use std::path::PathBuf;
 /// A file in the folder that `TEST_RELEASES` names. `cargo xtask test` sets it.
 ///
 /// # Panics
-/// When it is absent, or when `cargo xtask test` would not skip this test on a machine without it.
+/// When it is absent.
 #[must_use]
 pub fn file(name: &str) -> PathBuf {
-    assert_test_is_listed();
+    let is_binary = name.starts_with("watershed-");
+    crate::needs::need(if is_binary { "releases" } else { "old-lake" });
     let folder = std::env::var_os("TEST_RELEASES")
         .map_or_else(|| crate::target().join("foreign/releases"), PathBuf::from);
     let file = folder.join(name);
@@ -20,21 +21,6 @@ pub fn file(name: &str) -> PathBuf {
         file.display()
     );
     file
-}
-
-/// Without this check, an unlisted test would pass in CI and fail on a plain clone.
-fn assert_test_is_listed() {
-    let Some(readers) = std::env::var_os("TEST_RELEASE_READERS") else {
-        return;
-    };
-    let test = std::env::var_os("NEXTEST_TEST_NAME").unwrap_or_default();
-    let readers = readers.to_string_lossy();
-    // An older nextest does not name the test.
-    assert!(
-        test.is_empty() || readers.split_whitespace().any(|name| test == name),
-        "{} reads a file of a release: name it in xtask/src/test/releases.rs",
-        test.display()
-    );
 }
 
 /// Unpacks the binary of a released commit to `path`.

@@ -13,12 +13,14 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use crate::needs;
+
 const START_DEADLINE: Duration = Duration::from_secs(60);
 
 /// The built copy of `examples/worker`, with `workerd` and the packed TypeScript client.
 #[must_use]
 pub fn example_folder() -> PathBuf {
-    crate::target().join("foreign/worker/examples/worker")
+    needs::foreign("worker/examples/worker")
 }
 
 fn serve() -> Command {

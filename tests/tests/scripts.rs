@@ -2,7 +2,8 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
+
+use watershed_tests::needs;
 
 pub(crate) fn run_suite(suite: &str, has_browser: bool, environment: &[(&str, &Path)]) {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("console/{suite}.test.mjs"));
@@ -12,7 +13,7 @@ pub(crate) fn run_suite(suite: &str, has_browser: bool, environment: &[(&str, &P
         has_browser,
         "{suite}: a suite with a browser belongs in console.rs, and any other in scripts.rs"
     );
-    let status = Command::new("node")
+    let status = needs::program("node")
         .arg("--test-reporter=spec")
         .arg(file)
         .env("CARGO_TARGET_DIR", watershed_tests::target())
@@ -24,9 +25,8 @@ pub(crate) fn run_suite(suite: &str, has_browser: bool, environment: &[(&str, &P
 
 /// Wrangler needs Node.js 22.
 pub(crate) fn run_with_wrangler(suite: &str, has_browser: bool) {
-    let mut path = watershed_tests::target()
-        .join("foreign/node-22/bin:")
-        .into_os_string();
+    let mut path = needs::foreign("node-22/bin").into_os_string();
+    path.push(":");
     path.push(std::env::var_os("PATH").unwrap_or_default());
     run_suite(suite, has_browser, &[("PATH", Path::new(&path))]);
 }

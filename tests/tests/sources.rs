@@ -13,7 +13,7 @@ use watershed_sample::Random;
 use watershed_schema::{BatchBuilder, Column, EventBatch, TenantId};
 use watershed_tests::otlp::{self, Exporter};
 use watershed_tests::server::Server;
-use watershed_tests::{curl, number, target, texts};
+use watershed_tests::{curl, needs, number, texts};
 
 /// Returns the output of `watershed`.
 fn watershed(arguments: &[&str]) -> String {
@@ -408,8 +408,8 @@ async fn segments_own_library_for_node() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Server::start(dir.path(), &[]);
     let client = server.client().await;
-    let mut node = Command::new("node");
-    node.current_dir(target().join("foreign/node"))
+    let mut node = needs::program("node");
+    node.current_dir(needs::foreign("node"))
         .arg(script("send_segment.mjs"))
         .arg(&server.http);
     let output = node

@@ -12,11 +12,24 @@ use std::process::Command;
 
 use anyhow::Context as _;
 
+use crate::process::output;
 use unpacked::{
-    ALERTMANAGER, COLLECTOR, GECKODRIVER, JAEGER, MACHINE, NGINX, NODE_22, POSTGRESQL, PROMETHEUS,
-    SEAWEEDFS, TRAEFIK, VALKEY,
+    ALERTMANAGER, COLLECTOR, GECKODRIVER, JAEGER, MACHINE, NGINX, NODE_22, OLD_GLIBC, POSTGRESQL,
+    PROMETHEUS, RUST_FOR_MAC, SEAWEEDFS, TRAEFIK, Unpacked, VALKEY,
 };
 
+const FOR_THE_GATE: [Unpacked; 5] = [PROMETHEUS, ALERTMANAGER, NODE_22, POSTGRESQL, SEAWEEDFS];
+const FOR_LONG_TESTS: [Unpacked; 9] = [
+    NGINX,
+    JAEGER,
+    MACHINE,
+    COLLECTOR,
+    TRAEFIK,
+    VALKEY,
+    GECKODRIVER,
+    OLD_GLIBC,
+    RUST_FOR_MAC,
+];
 const NEXTEST: &str = "cargo-nextest@0.9.143";
 const UV: &str = "uv==0.13.15";
 
@@ -33,76 +46,81 @@ pub(crate) fn task(root: &Path, flags: impl Iterator<Item = String>) -> anyhow::
     if is_system {
         system::install(root, all)
     } else {
-        prepare(root, all)
+        let failed = prepare(root, all)?;
+        anyhow::ensure!(failed.is_empty(), "not installed: {}", failed.join(", "));
+        Ok(())
     }
 }
 
 /// Installs what is absent or was pinned otherwise; with `all`, also for the long tests.
-pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<()> {
-    let folder = target(root).join("foreign");
-    // `test` finds and reports the programs that remain missing.
-    let long = [
-        NGINX,
-        JAEGER,
-        MACHINE,
-        COLLECTOR,
-        TRAEFIK,
-        VALKEY,
-        GECKODRIVER,
-    ]
-    .into_iter()
-    .filter(|_| all);
-    let servers = [PROMETHEUS, ALERTMANAGER, NODE_22, POSTGRESQL]
-        .into_iter()
-        .chain(long);
-    let results = servers.map(|server| server.install(root));
-    let kubernetes = all.then(|| kubernetes::install(root));
-    for error in results.chain(kubernetes).filter_map(Result::err) {
-        crate::report(&format!("{error:#}"));
-    }
-    SEAWEEDFS
-        .install(root)
-        .context("the tests' S3 server comes from conda-forge: put micromamba on the PATH")?;
-    python(root)?;
-    if all {
-        for name in ["debezium", "clickhouse", "site"] {
-            let pins = root.join(format!("tests/foreign/requirements-{name}.txt"));
-            environment(&pins, &folder.join(name))?;
-        }
-        for name in ["azurite", "bundlers", "express"] {
-            let pins = root.join("tests/foreign").join(name).join("package.json");
-            node(&pins, &folder.join(name))?;
-        }
-        for (name, example) in [("shop", "examples/shop"), ("desk", "examples/shop/desk")] {
-            let (example, python) = (root.join(example), folder.join(format!("{name}-python")));
-            environment(&example.join("requirements.txt"), &python)?;
-            node(&example.join("package.json"), &folder.join(name))?;
+/// Returns the names of the prerequisites that it could not install.
+pub(crate) fn prepare(root: &Path, all: bool) -> anyhow::Result<Vec<&'static str>> {
+    let servers = FOR_THE_GATE
+        .iter()
+        .chain(FOR_LONG_TESTS.iter().filter(|_| all));
+    let results = (servers.map(|server| (server.name, server.install(root))))
+        .chain(all.then(|| ("kubernetes", kubernetes::install(root))))
+        .chain([
+            ("python3", python_libraries(root, all)),
+            ("node", node_libraries(root, all)),
+        ]);
+    let mut failed = Vec::new();
+    for (name, result) in results {
+        if let Err(error) = result {
+            crate::report(&format!("{name} is not installed: {error:#}"));
+            failed.push(name);
         }
     }
-    for name in ["old-sentry", "readers"] {
-        let pins = root.join(format!("tests/foreign/requirements-{name}.txt"));
-        environment(&pins, &folder.join(name))?;
-    }
-    node(
-        &root.join("tests/foreign/package.json"),
-        &folder.join("node"),
-    )?;
-    for name in ["browser", "mcp", "sentry"] {
-        let pins = root.join("tests/foreign").join(name).join("package.json");
-        node(&pins, &folder.join(name))?;
-    }
-    worker(root, &folder.join("worker"))?;
     let nextest = Command::new(env!("CARGO"))
         .args(["nextest", "--version"])
         .output()?;
     if !nextest.status.success() {
-        build_nextest(&folder.join("nextest"))?;
+        build_nextest(&target(root).join("foreign/nextest"))?;
     }
     // The installed files are copies or hard links.
     if downloads().exists() {
         fs::remove_dir_all(downloads())?;
     }
+    Ok(failed)
+}
+
+/// The examples that long tests run, and the names of their folders below `foreign`.
+const EXAMPLES: [(&str, &str); 2] = [("shop", "examples/shop"), ("desk", "examples/shop/desk")];
+
+fn python_libraries(root: &Path, all: bool) -> anyhow::Result<()> {
+    output(Command::new("python3").arg("--version"))?;
+    python(root)?;
+    let folder = target(root).join("foreign");
+    let long = ["debezium", "clickhouse", "site"].iter().filter(|_| all);
+    for name in ["old-sentry", "readers"].iter().chain(long) {
+        let pins = root.join(format!("tests/foreign/requirements-{name}.txt"));
+        environment(&pins, &folder.join(name))?;
+    }
+    for (name, example) in EXAMPLES.iter().filter(|_| all) {
+        let pins = root.join(example).join("requirements.txt");
+        environment(&pins, &folder.join(format!("{name}-python")))?;
+    }
     Ok(())
+}
+
+fn node_libraries(root: &Path, all: bool) -> anyhow::Result<()> {
+    let version = output(Command::new("node").arg("--version"))?;
+    let major = version.split(['v', '.']).find_map(|part| part.parse().ok());
+    anyhow::ensure!(major >= Some(20_u32), "{} is too old", version.trim());
+    let folder = target(root).join("foreign");
+    node(
+        &root.join("tests/foreign/package.json"),
+        &folder.join("node"),
+    )?;
+    let long = ["azurite", "bundlers", "express"].iter().filter(|_| all);
+    for name in ["browser", "mcp", "sentry"].iter().chain(long) {
+        let pins = root.join("tests/foreign").join(name).join("package.json");
+        node(&pins, &folder.join(name))?;
+    }
+    for (name, example) in EXAMPLES.iter().filter(|_| all) {
+        node(&root.join(example).join("package.json"), &folder.join(name))?;
+    }
+    worker(root, &folder.join("worker"))
 }
 
 /// The caches and logs of package managers, until all is installed.

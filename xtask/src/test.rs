@@ -1,5 +1,6 @@
 //! `cargo xtask test`: the gate, and with `--all` the tests in modules named `long` too.
 
+mod common;
 #[cfg(test)]
 mod features;
 #[cfg(test)]
@@ -8,6 +9,8 @@ mod prerequisites;
 mod releases;
 pub(crate) mod rotation;
 
+use std::collections::BTreeSet;
+use std::fs;
 use std::hash::{BuildHasher as _, RandomState};
 use std::path::Path;
 use std::process::Command;
@@ -17,7 +20,7 @@ use anyhow::Context as _;
 use crate::process::output;
 use crate::steps::Steps;
 use crate::{cargo, prepare};
-use prerequisites::Missing;
+use prerequisites::Prerequisite;
 
 /// Most tests wait for timers and elections more than they compute.
 const TESTS_PER_CORE: usize = 2;
@@ -58,7 +61,7 @@ impl Options {
 /// The runner comes last, so that its closing lines end the output unless a test was left out.
 pub(crate) fn run(root: &Path, options: Options) -> anyhow::Result<()> {
     let mut steps = Steps::default();
-    let missing = install_and_build(root, options, &mut steps)?;
+    let prerequisites = install_and_build(root, options, options.all, &mut steps)?;
     steps.run("doc tests", || {
         cargo(&["test", "--doc", "--quiet", "--workspace"])
     })?;
@@ -69,10 +72,11 @@ pub(crate) fn run(root: &Path, options: Options) -> anyhow::Result<()> {
     steps.report();
 
     let mut runner = nextest(root, "run", options)?;
-    runner.args(["--no-fail-fast", "-E", &runnable(&missing)]);
+    runner.args(["--no-fail-fast", "-E", &runnable(&prerequisites)]);
     runner.args((!options.ci).then_some("--retries=0"));
-    let readers = list(root, options, &releases::readers())?;
-    runner.env("TEST_RELEASE_READERS", readers.join("\n"));
+    let needs = std::path::absolute(prepare::target(root).join("needs-of-tests.txt"))?;
+    fs::write(&needs, "")?;
+    runner.env("TEST_NEEDS", &needs);
     let threads = std::thread::available_parallelism()?.get() * TESTS_PER_CORE;
     if std::env::var_os("NEXTEST_TEST_THREADS").is_none() {
         runner.arg(format!("--test-threads={threads}"));
@@ -81,57 +85,99 @@ pub(crate) fn run(root: &Path, options: Options) -> anyhow::Result<()> {
         runner.env("TEST_SEED", seed());
     }
     let status = runner.status().context("cannot run nextest")?;
-    for Missing { reason, tests, .. } in &missing {
-        let names = list(root, options, tests)?.join("\n    ");
+    for (one, lack) in missing(&prerequisites) {
+        let names = list(root, options, one.tests)?.join("\n    ");
         if !names.is_empty() {
-            crate::report(&format!("\nSkipped, because {reason}:\n    {names}"));
+            crate::report(&format!(
+                "\nSkipped without {}: {lack}\n    {names}",
+                one.name
+            ));
         }
     }
+    let needs = fs::read_to_string(needs)?;
+    let unlisted = unlisted(&needs, &prerequisites, |tests| list(root, options, tests))?;
+    anyhow::ensure!(
+        unlisted.is_empty(),
+        "these tests would fail without a prerequisite: name them in xtask/src/test\n  {}",
+        unlisted.join("\n  ")
+    );
     anyhow::ensure!(status.success(), "tests failed");
     Ok(())
 }
 
-/// Installing mostly waits for downloads, so it runs beside the build.
+/// Installs first, to report before the build what will be skipped.
 fn install_and_build(
     root: &Path,
     options: Options,
+    may_build_releases: bool,
     steps: &mut Steps,
-) -> anyhow::Result<Vec<Missing>> {
-    std::thread::scope(|scope| {
-        let installing = scope.spawn(|| prepare::prepare(root, options.all));
-        // Together: tests have features of their own, so dependencies would otherwise be built twice.
-        let mut build = vec!["build", "--workspace", "--timings", "--bins", "--tests"];
-        if options.all || options.ci {
-            build.extend(["--examples", "--bench=*"]);
-        } else {
-            build.extend(EXAMPLES.iter().flat_map(|name| ["--example", name]));
-        }
-        steps.run("build", || cargo(&build))?;
-        steps.run("test clients, after the build", || {
-            installing
-                .join()
-                .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-        })
-    })?;
-    let mut missing = prerequisites::missing(root, options.all);
-    // CI's time is limited, and each release is a cold build.
-    let may_build = options.all && !options.ci;
-    missing.extend(steps.run("released binaries", || releases::provide(root, may_build))?);
+) -> anyhow::Result<Vec<Prerequisite>> {
+    let failed = steps.run("test programs", || prepare::prepare(root, options.all))?;
+    let mut prerequisites = prerequisites::list(root, options.all, &failed);
+    prerequisites.extend(steps.run("released binaries", || {
+        releases::provide(root, options.all, may_build_releases)
+    })?);
 
     let without = std::env::var_os("TEST_WITHOUT").unwrap_or_default();
     let without = without.to_string_lossy();
-    let required = (missing.iter()).filter(|one| without.split(',').all(|name| name != one.name));
-    let reasons = Vec::from_iter(required.map(|one| format!("{}: {}", one.name, one.reason)));
-    if options.ci && !reasons.is_empty() {
-        anyhow::bail!("prerequisites are missing:\n  {}", reasons.join("\n  "));
+    let mut required = Vec::new();
+    let lacks = missing(&prerequisites).map(|(one, lack)| (one.name, lack));
+    for (name, lack) in BTreeSet::from_iter(lacks) {
+        if options.ci && without.split(',').all(|waived| waived != name) {
+            required.push(format!("{name}: {lack}"));
+        } else {
+            crate::report(&format!("Tests that need {name} will be skipped: {lack}"));
+        }
     }
-    Ok(missing)
+    anyhow::ensure!(
+        required.is_empty(),
+        "prerequisites are missing:\n  {}",
+        required.join("\n  ")
+    );
+
+    // Together: tests have features of their own, so dependencies would otherwise be built twice.
+    let mut build = vec!["build", "--workspace", "--timings", "--bins", "--tests"];
+    if options.all || options.ci {
+        build.extend(["--examples", "--bench=*"]);
+    } else {
+        build.extend(EXAMPLES.iter().flat_map(|name| ["--example", name]));
+    }
+    steps.run("build", || cargo(&build))?;
+    Ok(prerequisites)
+}
+
+/// Those that the machine lacks, each with the way to get it.
+fn missing(prerequisites: &[Prerequisite]) -> impl Iterator<Item = (&Prerequisite, &str)> {
+    (prerequisites.iter()).filter_map(|one| Some((one, one.lack.as_deref()?)))
 }
 
 /// The filter for the tests that lack nothing.
-fn runnable(missing: &[Missing]) -> String {
-    let left_out = missing.iter().map(|one| one.tests).chain(["none()"]);
-    format!("not ({})", Vec::from_iter(left_out).join(" | "))
+fn runnable(prerequisites: &[Prerequisite]) -> String {
+    let left_out = missing(prerequisites).map(|(one, _)| one.tests);
+    format!(
+        "not ({})",
+        Vec::from_iter(left_out.chain(["none()"])).join(" | ")
+    )
+}
+
+/// The lines of `needs`, each a prerequisite and a test that used it, which no filter covers.
+fn unlisted<'a>(
+    needs: &'a str,
+    prerequisites: &[Prerequisite],
+    list: impl Fn(&str) -> anyhow::Result<Vec<String>>,
+) -> anyhow::Result<Vec<&'a str>> {
+    let mut lines = BTreeSet::from_iter(needs.lines());
+    for Prerequisite { name, tests, .. } in prerequisites {
+        if lines
+            .iter()
+            .any(|line| line.split(' ').next() == Some(name))
+        {
+            for test in list(tests)? {
+                lines.remove(format!("{name} {test}").as_str());
+            }
+        }
+    }
+    Ok(Vec::from_iter(lines))
 }
 
 /// The seed of a long run: `TEST_SEED`, or a new one.
@@ -178,4 +224,16 @@ pub(crate) fn document(root: &Path) -> anyhow::Result<()> {
             .env("RUSTDOCFLAGS", "-D warnings")
             .current_dir(root),
     )
+}
+
+#[test]
+fn use_of_a_prerequisite_outside_its_filter_is_found() {
+    let prerequisites = [("curl", "a one,a two"), ("node", "a three")].map(|(name, tests)| {
+        let lack = None;
+        Prerequisite { name, lack, tests }
+    });
+    let needs = "curl a one\ncurl a one\ncurl a three\nnode a three\nnew a one\n";
+    let list = |tests: &str| Ok(tests.split(',').map(str::to_owned).collect());
+    let found = unlisted(needs, &prerequisites, list).unwrap();
+    assert_eq!(found, ["curl a three", "new a one"]);
 }

@@ -6,6 +6,7 @@ mod cycles;
 mod futures;
 mod layers;
 mod manual;
+mod needs;
 mod properties;
 mod prose;
 mod walks;
@@ -48,6 +49,7 @@ pub(crate) fn faults(root: &Path) -> anyhow::Result<Vec<String>> {
             faults.extend(properties::faults(&name, &text));
             faults.extend(boundaries::file_faults(&name, &text));
             faults.extend(walks::fault(&name, &text));
+            faults.extend(needs::fault(&name, &text));
         }
         if name != TERMS_FILE {
             faults.extend(prose::violations(root, &name, &text));

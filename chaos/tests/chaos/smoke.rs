@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use watershed_test_support::{assert_contains, binary, require_root, seed, target};
+use watershed_test_support::{assert_contains, binary, needs, require_root, seed};
 
 /// Its plan has each of the four kinds; see `a_plan_of_each_kind`.
 const SEED: &str = "14";
@@ -15,9 +15,10 @@ const DURATION: &str = "40s";
 fn chaos(server: &Path, result: &Path) -> Command {
     let mut chaos = Command::new(env!("CARGO_BIN_EXE_watershed-chaos"));
     chaos.arg("--server").arg(server).arg("--json").arg(result);
-    let python = target().join("foreign/python/bin/python");
-    assert!(python.exists(), "no PyIceberg: run `cargo xtask prepare`");
-    chaos.arg("--python").arg(python);
+    chaos
+        .arg("--python")
+        .arg(needs::foreign("python/bin/python"));
+    needs::need("curl");
     chaos
 }
 

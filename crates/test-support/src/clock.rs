@@ -24,6 +24,7 @@ pub struct Clock {
 impl Clock {
     /// Compiles the library with `cc`.
     pub fn new() -> anyhow::Result<Self> {
+        crate::needs::need("linux");
         let folder = tempfile::tempdir()?;
         fs::write(folder.path().join("shift.c"), SOURCE)?;
         let output = Command::new("cc")

@@ -7,6 +7,7 @@ pub mod commit_port;
 pub mod compaction;
 pub mod iceberg_reader;
 pub mod lake;
+pub mod needs;
 pub mod nemesis;
 pub mod node;
 pub mod process;
@@ -42,6 +43,7 @@ pub fn target() -> PathBuf {
 /// # Panics
 /// When it may not.
 pub fn require_root() {
+    needs::need("root");
     let probe = Command::new("unshare")
         .args(["--net", "--mount", "--pid", "--fork"])
         .args(["mount", "-t", "tmpfs", "tmpfs", "/run"])

@@ -112,7 +112,7 @@ impl Process {
 
     /// The peak of the resident memory.
     pub fn peak_memory_mib(&self) -> anyhow::Result<u64> {
-        let status = fs::read_to_string(format!("/proc/{}/status", self.pid()))?;
+        let status = fs::read_to_string(crate::needs::proc(&format!("{}/status", self.pid())))?;
         let peak = status
             .lines()
             .find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"))

@@ -16,20 +16,10 @@ use watershed_lake::storage::{Keys, S3};
 pub use catalog::RestCatalog;
 pub use seaweed::Seaweed;
 
+use crate::needs::foreign;
 use crate::process::{Process, START_MAX};
 
 pub const BUCKET: &str = "lake";
-
-/// A program that `cargo xtask prepare` installed.
-fn foreign(name: &str) -> PathBuf {
-    let path = crate::target().join("foreign").join(name);
-    assert!(
-        path.exists(),
-        "{} is missing: run `cargo xtask prepare --all`",
-        path.display()
-    );
-    path
-}
 
 /// S3 behind an address, with the keys of the tests and little patience.
 pub fn s3_at(address: SocketAddr) -> S3 {

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use serde_json::json;
-use watershed_tests::{browser, number, target};
+use watershed_tests::{browser, needs, number};
 
 use crate::access::common::{ADMIN, COUNT, Node, Transport, WITH_ADMIN, rights};
 
@@ -11,12 +11,12 @@ use crate::access::common::{ADMIN, COUNT, Node, Transport, WITH_ADMIN, rights};
 async fn stored_by(node: &Node, tenant: &str, script: &str, arguments: &[&str]) -> i64 {
     let key = node.key(rights("ingest", tenant)).await;
     let mut command = if script.ends_with(".py") {
-        Command::new(target().join("foreign/python/bin/python"))
+        Command::new(needs::foreign("python/bin/python"))
     } else {
-        Command::new("node")
+        needs::program("node")
     };
     command
-        .current_dir(target().join("foreign/node"))
+        .current_dir(needs::foreign("node"))
         .arg(format!("{}/foreign/{script}", env!("CARGO_MANIFEST_DIR")))
         .args(arguments)
         .env(

@@ -2,6 +2,7 @@
 
 use tonic::Code;
 use watershed_client::CreateKeyRequest;
+use watershed_tests::needs;
 use watershed_tests::until;
 
 use crate::access::common::{ADMIN, Node, WITH_ADMIN, http, id, rights, send, status};
@@ -148,7 +149,7 @@ async fn refusal_over_http2_follows_the_end_of_a_small_body() {
     // It exceeds the first window of a stream, so the node has the headers long before its end.
     let body = "x".repeat(100_000);
     for _ in 0..20 {
-        let output = std::process::Command::new("curl")
+        let output = needs::program("curl")
             .args(arguments.split_whitespace())
             .args([&body, &node.url("/v1/native")])
             .output()

@@ -9,12 +9,10 @@ use serde_json::Value;
 use tempfile::TempDir;
 use watershed_tests::authority::Authority;
 use watershed_tests::ports::free_port;
-use watershed_tests::{target, until};
+use watershed_tests::{needs, until};
 
 pub(crate) fn program(path: &str) -> Command {
-    let path = target().join("foreign").join(path);
-    assert!(path.exists(), "{path:?}: run `cargo xtask prepare`");
-    Command::new(path)
+    Command::new(needs::foreign(path))
 }
 
 /// Killed when dropped.

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use watershed_test_support::walk;
+use watershed_tests::needs;
 use watershed_tests::target;
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
@@ -63,9 +64,10 @@ fn run(script: &str) -> anyhow::Result<String> {
 /// file in `tests/foreign`, with its arguments.
 fn run_after(setup: &str, script: &str) -> anyhow::Result<String> {
     watershed_test_support::require_root();
-    let (dir, target, path) = (
+    needs::need("curl");
+    needs::need("node");
+    let (dir, path) = (
         tempfile::tempdir()?,
-        target(),
         std::env::var_os("PATH").unwrap_or_default(),
     );
     write_named_files(dir.path())?;
@@ -85,9 +87,9 @@ fn run_after(setup: &str, script: &str) -> anyhow::Result<String> {
         .env(
             "PATH",
             format!(
-                "{}:{}/foreign/python/bin:{}",
+                "{}:{}:{}",
                 watershed_tests::binary().with_file_name("").display(),
-                target.display(),
+                needs::foreign("python/bin").display(),
                 path.display()
             ),
         )

@@ -1,5 +1,6 @@
 //! `watershed import` adds every row once, whatever happened before.
 
+use watershed_tests::needs;
 use watershed_tests::server::Server;
 
 use crate::cli::shell::Shell;
@@ -166,7 +167,7 @@ write("one-row", pa.ListArray.from_arrays([0, 20000], texts(20000, 15000)))
 "#;
     let shell = Shell::new();
     std::fs::write(shell.dir.path().join("huge.py"), SCRIPT).expect("a writable folder");
-    let python = watershed_tests::target().join("foreign/python/bin/python3");
+    let python = needs::foreign("python/bin/python3");
     let script = format!("{} huge.py", python.display());
     shell.ok(&script);
     let peak_mib = |file: &str, message: &str| {

@@ -1,7 +1,7 @@
 //! Behaviour on a terminal; `terminal.py` plays the user.
 
+use watershed_tests::needs;
 use watershed_tests::server::Server;
-use watershed_tests::target;
 
 use crate::cli::shell::Shell;
 
@@ -12,7 +12,7 @@ fn play(scenario: &str) {
 }
 
 fn command(shell: &Shell, scenario: &str) -> String {
-    let python = target().join("foreign/python/bin/python");
+    let python = needs::foreign("python/bin/python");
     let script = concat!(env!("CARGO_MANIFEST_DIR"), "/foreign/terminal.py");
     format!("{python:?} {script:?} {scenario} {}", shell.server.pid())
 }

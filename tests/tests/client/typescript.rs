@@ -6,16 +6,16 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 use watershed_tests::server::Server;
-use watershed_tests::{browser, target};
+use watershed_tests::{browser, needs};
 
 use super::node;
 
 fn folder() -> PathBuf {
-    target().join("foreign/worker/clients/typescript")
+    needs::foreign("worker/clients/typescript")
 }
 
 fn script(server: &Server, arguments: &[&str]) -> Command {
-    let mut command = Command::new("node");
+    let mut command = needs::program("node");
     command.args(arguments).current_dir(folder());
     command
         .env("WATERSHED_URL", &server.http)

@@ -11,6 +11,7 @@ use tonic_reflection::pb::v1::ServerReflectionRequest;
 use tonic_reflection::pb::v1::server_reflection_client::ServerReflectionClient;
 use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
 use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
+use watershed_tests::needs;
 use watershed_tests::server::Server;
 
 async fn connect(server: &Server) -> Channel {
@@ -120,8 +121,7 @@ async fn what_reflection_names_it_describes() {
 async fn reflection_describes_otlp_as_published() {
     let dir = tempfile::tempdir().expect("a folder");
     let server = Server::start(&dir.path().join("data"), &[]);
-    let mut compare =
-        std::process::Command::new(watershed_tests::target().join("foreign/python/bin/python"));
+    let mut compare = std::process::Command::new(needs::foreign("python/bin/python"));
     compare.arg(concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/foreign/otlp_descriptors.py"

@@ -8,7 +8,7 @@ use futures::TryStreamExt as _;
 use serde_json::Value;
 use watershed_client::{Client, Filter, Start};
 use watershed_tests::server::Server;
-use watershed_tests::{number, target, texts};
+use watershed_tests::{needs, number, texts};
 
 const COUNT: usize = 200;
 
@@ -37,7 +37,7 @@ fn send(command: &mut Command) -> Value {
 }
 
 fn python(protocol: &str, endpoint: &str) -> Value {
-    let python = target().join("foreign/python/bin/python");
+    let python = needs::foreign("python/bin/python");
     send(Command::new(python).arg(script("send_otlp.py")).args([
         protocol,
         endpoint,
@@ -46,9 +46,9 @@ fn python(protocol: &str, endpoint: &str) -> Value {
 }
 
 fn node(protocol: &str, endpoint: &str) -> Value {
-    let folder = target().join("foreign/node");
+    let folder = needs::foreign("node");
     send(
-        Command::new("node")
+        needs::program("node")
             .current_dir(folder)
             .arg(script("send_otlp.mjs"))
             .args([protocol, endpoint, &COUNT.to_string()]),

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use watershed_client::{Client, Deletion};
 use watershed_tests::server::Server;
-use watershed_tests::{curl, number, texts, until};
+use watershed_tests::{curl, needs, number, texts, until};
 
 use crate::lake::people::People;
 
@@ -190,13 +190,12 @@ async fn links_are_in_the_lake_and_in_backups() {
     send_example(&node.server, "default");
     archived(&node.client("default").await).await;
     let root = env!("CARGO_MANIFEST_DIR");
-    let duckdb =
-        std::process::Command::new(watershed_tests::target().join("foreign/readers/bin/python"))
-            .arg(format!("{root}/foreign/persons_duckdb.py"))
-            .arg(node.lake().join("catalog.db"))
-            .arg(format!("{root}/../docs/reference/persons.md"))
-            .output()
-            .unwrap();
+    let duckdb = std::process::Command::new(needs::foreign("readers/bin/python"))
+        .arg(format!("{root}/foreign/persons_duckdb.py"))
+        .arg(node.lake().join("catalog.db"))
+        .arg(format!("{root}/../docs/reference/persons.md"))
+        .output()
+        .unwrap();
     assert!(duckdb.status.success(), "{duckdb:?}");
     assert_eq!(
         serde_json::from_slice::<Value>(&duckdb.stdout).unwrap(),

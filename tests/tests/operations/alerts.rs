@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use watershed_tests::target;
+use watershed_tests::needs;
 
 use crate::operations::fleet::{Fleet, assert_contains};
 
@@ -22,7 +22,7 @@ fn promtool_passes_and_each_alert_has_a_test_and_a_page() {
         ["check", "rules", "alerts.yml"],
         ["test", "rules", "alerts_test.yml"],
     ] {
-        let output = Command::new(target().join("foreign/prometheus/usr/bin/promtool"))
+        let output = Command::new(needs::foreign("prometheus/usr/bin/promtool"))
             .args(arguments)
             .current_dir(path("deploy/prometheus"))
             .output()

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use watershed_tests::otlp::{Exporter, spans, text};
-use watershed_tests::{answered, until};
+use watershed_tests::{answered, needs, until};
 
 use crate::operations::fleet::{Fleet, Node};
 use crate::operations::load::{BATCH, assert_stored_once, send};
@@ -43,7 +43,7 @@ async fn start_reads_a_tenth_of_the_log_and_has_the_same_state() {
     // SQLite reads its write-ahead log, whose size does not depend on that of the log.
     let checkpoint = "import glob, sqlite3\n\
         for file in glob.glob('shards/*.db'): sqlite3.connect(file).execute('PRAGMA wal_checkpoint(TRUNCATE)')";
-    let mut python = std::process::Command::new("python3");
+    let mut python = needs::program("python3");
     python.current_dir(node.setting("data_dir"));
     assert!(python.args(["-c", checkpoint]).status().unwrap().success());
     node.start();

@@ -12,7 +12,7 @@ use watershed_client::{Client, ClientBuilder};
 pub(crate) use watershed_test_support::assert_contains;
 use watershed_test_support::process::{Port, Process};
 pub(crate) use watershed_tests::binary;
-use watershed_tests::{curl, until};
+use watershed_tests::{curl, needs, until};
 
 /// The tests assert time limits, so they do not compete with each other for the CPU.
 static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
@@ -163,7 +163,7 @@ impl Node {
     /// The bytes that it has read from files since the last start.
     pub(crate) fn read_bytes(&self) -> u64 {
         let pid = self.process.as_ref().expect("it was started").pid();
-        let counts = fs::read_to_string(format!("/proc/{pid}/io")).expect("it is running");
+        let counts = fs::read_to_string(needs::proc(&format!("{pid}/io"))).expect("it is running");
         let read = counts.split_whitespace().nth(1);
         read.and_then(|bytes| bytes.parse().ok()).expect("rchar")
     }

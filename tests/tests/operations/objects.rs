@@ -1,11 +1,10 @@
 //! Stored objects on three nodes: versions, tenants, fail-over, a trimmed log, recovery and backups.
 
 use std::cell::Cell;
-use std::process::Command;
 
 use tonic::Code;
 use watershed_client::{Client, CreateKeyRequest, Error, Object, ObjectAdmin};
-use watershed_tests::{answered, texts, until};
+use watershed_tests::{answered, needs, texts, until};
 
 use crate::operations::fleet::{Fleet, Node, assert_contains};
 
@@ -303,7 +302,9 @@ db = sqlite3.connect(sys.argv[1])
 [value] = db.execute('SELECT value FROM meta WHERE key = ?', ['raft.snapshot']).fetchone()
 db.execute('UPDATE meta SET value = ? WHERE value = ?', [value[:-9] + bytes([value[-9] ^ 1]) + value[-8:], value])
 db.commit()";
-    let python = Command::new("python3").args(["-c", damage, &file]).status();
+    let python = needs::program("python3")
+        .args(["-c", damage, &file])
+        .status();
     assert!(python.unwrap().success());
     assert_contains(&node.cli(&["doctor"], 1), "wrong checksum");
     node.start();

@@ -7,7 +7,7 @@ use serde_json::json;
 use watershed_client::{Client, CreateKeyRequest};
 use watershed_test_support::assert_contains;
 use watershed_tests::server::Server;
-use watershed_tests::{curl, target, until};
+use watershed_tests::{curl, needs, until};
 
 const ADMIN_KEY: &str = "the-admin-key-of-a-test";
 
@@ -28,9 +28,7 @@ impl Drop for Running {
 }
 
 pub(crate) fn program(name: &str) -> PathBuf {
-    let path = target().join("foreign/prometheus/usr/bin").join(name);
-    assert!(path.exists(), "{name}: run `cargo xtask prepare`");
-    path
+    needs::foreign(&format!("prometheus/usr/bin/{name}"))
 }
 
 /// A node that needs keys. Its tenant `acme` has two gauges from a minute ago, 3 and 9.

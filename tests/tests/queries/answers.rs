@@ -7,6 +7,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 use watershed_schema::{BatchBuilder, Column, TenantId};
 use watershed_tests::cluster::{Cluster, DISTRIBUTED, SPILLING};
+use watershed_tests::needs;
 
 use crate::queries::node::Node;
 
@@ -16,7 +17,7 @@ fn compare_with_duckdb(settings: &[&str]) {
 }
 
 fn compare_at(hot: &str, lake: &str) {
-    let status = Command::new(watershed_tests::target().join("foreign/readers/bin/python"))
+    let status = Command::new(needs::foreign("readers/bin/python"))
         .arg(concat!(
             env!("CARGO_MANIFEST_DIR"),
             "/foreign/compare_sql.py"

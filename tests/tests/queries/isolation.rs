@@ -8,6 +8,7 @@ use futures::{StreamExt, stream};
 use serde_json::json;
 use watershed_client::Error;
 use watershed_tests::curl::{self, Lines};
+use watershed_tests::needs;
 use watershed_tests::until;
 
 use crate::queries::node::{JSON, Node};
@@ -49,7 +50,8 @@ fn line_with(lines: &mut Lines, part: &str) -> String {
 
 /// The number of the node's SQL threads that are running or runnable.
 fn busy_threads(node: &Node) -> usize {
-    let threads = fs::read_dir(format!("/proc/{}/task", node.server.pid())).expect("the node runs");
+    let threads =
+        fs::read_dir(needs::proc(&format!("{}/task", node.server.pid()))).expect("the node runs");
     let states =
         threads.filter_map(|thread| fs::read_to_string(thread.ok()?.path().join("stat")).ok());
     states
@@ -58,8 +60,8 @@ fn busy_threads(node: &Node) -> usize {
 }
 
 fn peak_mib(node: &Node) -> usize {
-    let status =
-        fs::read_to_string(format!("/proc/{}/status", node.server.pid())).expect("the node runs");
+    let status = fs::read_to_string(needs::proc(&format!("{}/status", node.server.pid())))
+        .expect("the node runs");
     let kib = status.lines().find_map(|line| {
         line.strip_prefix("VmHWM:")?
             .split_whitespace()

@@ -6,6 +6,7 @@ use std::process::Command;
 use serde_json::json;
 use watershed_test_support::process::Process;
 use watershed_tests::curl::Lines;
+use watershed_tests::needs;
 use watershed_tests::until;
 
 use crate::queries::node::{JSON, Node};
@@ -37,7 +38,9 @@ fn niceness_and_ticks(stat: &str) -> (i64, i64) {
 
 /// The CPU time of the query threads with this niceness in addition to that of the node.
 fn ticks(node: &Node, added: i64) -> i64 {
-    let folder = format!("/proc/{}", node.server.pid());
+    let folder = needs::proc(&node.server.pid().to_string())
+        .display()
+        .to_string();
     let (own, _) = niceness_and_ticks(&fs::read_to_string(format!("{folder}/stat")).expect("runs"));
     let threads = fs::read_dir(format!("{folder}/task")).expect("runs");
     threads

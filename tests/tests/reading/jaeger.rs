@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 use opentelemetry_proto::tonic::trace::v1::TracesData;
 use serde_json::{Value, json};
 use watershed_tests::ports::free_port;
-use watershed_tests::{browser, curl, target, until};
+use watershed_tests::{browser, curl, needs, until};
 
 use crate::reading::keyed::Node;
 use spans::{ORDER, Sent, VISIT};
@@ -265,7 +265,7 @@ mod long {
         let address = |flag| (flag, format!("127.0.0.1:{}", free_port()));
         let addresses = ["query.http-server", "query.grpc-server", "admin.http"].map(address);
         // Only its pages are used.
-        let pages = Command::new(target().join("foreign/jaeger/bin/jaeger-query"))
+        let pages = Command::new(needs::foreign("jaeger/bin/jaeger-query"))
             .args(
                 addresses
                     .iter()

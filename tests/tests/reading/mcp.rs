@@ -5,12 +5,11 @@ mod wait_for;
 
 use std::ffi::OsStr;
 use std::path::Path;
-use std::process::Command;
 
 use serde_json::{Value, json};
 use watershed_tests::mcp::{self, Outcome};
 use watershed_tests::server::Server;
-use watershed_tests::{pyiceberg, target, until};
+use watershed_tests::{needs, pyiceberg, until};
 
 use crate::reading::keyed::{ADMIN, Node};
 
@@ -48,11 +47,11 @@ async fn read_with_sdk(mode: &str) -> Value {
 fn conformance_suite_passes_except_as_listed() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &["--shards", "1"]);
-    let output = Command::new("node")
+    let output = needs::program("node")
         .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("foreign/mcp/conformance.mjs"))
         .arg(format!("{}/mcp", server.http))
         .arg(dir.path().join("results"))
-        .current_dir(target().join("foreign/mcp"))
+        .current_dir(needs::foreign("mcp"))
         .output()
         .expect("run `cargo xtask prepare`");
     assert!(

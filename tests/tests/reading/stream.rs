@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use futures::{SinkExt as _, StreamExt as _};
 use serde_json::{Value, json};
@@ -12,7 +12,7 @@ use tokio_tungstenite::tungstenite::protocol::frame::coding::CloseCode;
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async};
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::server::Server;
-use watershed_tests::{curl, target, texts};
+use watershed_tests::{curl, needs, texts};
 
 const COUNT: u64 = 2_000;
 const CUTS: u64 = 5;
@@ -22,9 +22,8 @@ async fn followed(server: &Server, folder: &str, script: &str) -> Value {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("foreign")
         .join(script);
-    let mut node = Command::new("node");
-    node.current_dir(target().join("foreign").join(folder))
-        .arg(path);
+    let mut node = needs::program("node");
+    node.current_dir(needs::foreign(folder)).arg(path);
     node.args([&server.http, &COUNT.to_string(), &CUTS.to_string()])
         .stdout(Stdio::piped());
     let script = node
@@ -367,7 +366,7 @@ struct Event {
 
 /// The first `count` events, with a timeout of one minute.
 fn events(url: &str, count: usize, options: &[&str]) -> Vec<Event> {
-    let mut curl = Command::new("curl");
+    let mut curl = needs::program("curl");
     curl.args(["--silent", "--no-buffer", "--max-time", "60", url])
         .args(options)
         .stdout(Stdio::piped());

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use watershed_schema::conventions::ATTRIBUTES;
+use watershed_tests::needs;
 
 /// Paragraphs of a reason and the names that it covers. A trailing `*` makes a name a prefix.
 const UNMAPPED: &str = include_str!("unmapped_attributes.txt");
@@ -21,8 +22,7 @@ const UNLISTED: [&str; 8] = [
 
 /// Attribute names, each with its replacement if it was renamed.
 fn registry() -> BTreeMap<String, Option<String>> {
-    let package = watershed_tests::target()
-        .join("foreign/node/node_modules/@opentelemetry/semantic-conventions/dist");
+    let package = needs::foreign("node/node_modules/@opentelemetry/semantic-conventions/dist");
     let mut names = BTreeMap::new();
     for file in [
         "trace/SemanticAttributes",

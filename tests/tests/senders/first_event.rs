@@ -5,7 +5,7 @@ use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
 use watershed_tests::server::Server;
-use watershed_tests::{curl, ports, target, texts};
+use watershed_tests::{curl, needs, ports, texts};
 
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
@@ -20,10 +20,12 @@ fn documented(page: &str, text: &str) -> String {
 
 fn shell(script: &str) -> Command {
     let path = format!(
-        "{}/foreign/python/bin:{}",
-        target().display(),
+        "{}:{}",
+        needs::foreign("python/bin").display(),
         std::env::var_os("PATH").expect("a path").display()
     );
+    needs::need("curl");
+    needs::need("node");
     let mut command = Command::new("sh");
     command.args(["-ec", script]).env_clear().env("PATH", path);
     command
@@ -39,10 +41,7 @@ async fn documented_variables_work_with_stock_sdks() {
     let node = r#"OTEL_NODE_RESOURCE_DETECTORS=env node -e 'const sdk = new (require("@opentelemetry/sdk-node").NodeSDK)(); sdk.start();
         require("@opentelemetry/api").trace.getTracer("t").startSpan("node").end(); sdk.shutdown()'"#;
     let mut both = shell(&format!("{variables}\n{python}\n{node}"));
-    let output = both
-        .current_dir(target().join("foreign/node"))
-        .output()
-        .unwrap();
+    let output = both.current_dir(needs::foreign("node")).output().unwrap();
     assert!(output.status.success(), "{output:?}");
     let spans = "SELECT event_name || ' ' || service_name FROM events WHERE event_type = 'trace' ORDER BY 1";
     assert_eq!(

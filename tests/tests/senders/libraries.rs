@@ -7,11 +7,11 @@ use serde_json::Value;
 use watershed_schema::TenantId;
 use watershed_sources::{Context, Warning, registry};
 use watershed_tests::server::Server;
-use watershed_tests::{browser, target, texts};
+use watershed_tests::{browser, needs, texts};
 
 #[test]
 fn json_of_googles_library_gives_the_rows_of_protobuf() {
-    let output = Command::new(target().join("foreign/python/bin/python"))
+    let output = Command::new(needs::foreign("python/bin/python"))
         .args([
             concat!(env!("CARGO_MANIFEST_DIR"), "/foreign/otlp_json_pairs.py"),
             "20",

@@ -7,7 +7,7 @@ use std::process::{Child, Command};
 
 use watershed_tests::protobuf::{double, message, pair, snappy, uint, with_length};
 use watershed_tests::server::Server;
-use watershed_tests::{curl, number, target, texts, until};
+use watershed_tests::{curl, needs, number, texts, until};
 
 /// A scrape in Prometheus's protobuf format. Only every other one has the gauge.
 fn exposition(scrape: u32) -> Vec<u8> {
@@ -82,7 +82,7 @@ remote_write:
 "
         );
         std::fs::write(dir.join("prometheus.yml"), settings).unwrap();
-        let child = Command::new(target().join("foreign/prometheus/usr/bin/prometheus"))
+        let child = Command::new(needs::foreign("prometheus/usr/bin/prometheus"))
             .args([
                 "--config.file=prometheus.yml",
                 "--storage.tsdb.path=tsdb",

@@ -155,6 +155,7 @@ async fn entry_that_only_the_replay_reads_is_given_up_without_a_lake() {
     let data = root.path("data");
     killed(&data, &[NO_LAKE]).await;
     let checkpoint = "import sqlite3, sys; sqlite3.connect(sys.argv[1]).execute('PRAGMA wal_checkpoint(TRUNCATE)')";
+    watershed_tests::needs::need("python3");
     run(
         "python3",
         &["-c", checkpoint, shard(&data).to_str().unwrap()],

@@ -20,7 +20,7 @@ use futures::FutureExt as _;
 use watershed_test_support::node::Node;
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::server::Server;
-use watershed_tests::{binary, curl, number, target, until};
+use watershed_tests::{binary, curl, needs, number, until};
 
 use crate::storage::common::*;
 
@@ -209,7 +209,7 @@ impl Case<'_> {
             "SELECT count(*) FROM events WHERE service_name = 'shop-http' AND event_type = 'trace'";
         let before = number(&client, count).await;
         let script = format!("{}/foreign/send_otlp.py", env!("CARGO_MANIFEST_DIR"));
-        let mut python = Command::new(target().join("foreign/python/bin/python"));
+        let mut python = Command::new(needs::foreign("python/bin/python"));
         let sent = python.args([&script, "http", &node.http, "3"]).output();
         assert!(sent.expect("run `cargo xtask prepare`").status.success());
         let mut failure = None;

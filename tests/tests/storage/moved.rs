@@ -8,7 +8,7 @@ use std::process::Command;
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::pyiceberg::read_lake;
 use watershed_tests::server::Server;
-use watershed_tests::{number, target, until};
+use watershed_tests::{needs, number, until};
 
 use crate::storage::common::*;
 
@@ -42,7 +42,7 @@ async fn open_sample(folder: &str) {
         read_lake(Path::new(&data))["iceberg"]["places"],
         SAMPLE_ROWS
     );
-    let duckdb = Command::new(target().join("foreign/readers/bin/python"))
+    let duckdb = Command::new(needs::foreign("readers/bin/python"))
         .arg(concat!(
             env!("CARGO_MANIFEST_DIR"),
             "/foreign/count_duckdb.py"

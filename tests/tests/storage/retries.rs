@@ -10,7 +10,7 @@ use watershed_tests::cluster::Cluster;
 use watershed_tests::disk::SmallDisk;
 use watershed_tests::otlp::{Exporter, spans};
 use watershed_tests::server::Server;
-use watershed_tests::{curl, until};
+use watershed_tests::{curl, needs, until};
 
 use crate::storage::common::*;
 
@@ -118,7 +118,7 @@ fn holds_no_events(shards: &Path) -> bool {
         rows = lambda file: sqlite3.connect(file).execute('SELECT count(*) FROM log LEFT JOIN heads USING (lsn) WHERE rows IS NOT 0').fetchone()[0]\n\
         sys.exit(any(map(rows, sys.argv[1:])))";
     let files = (0..4).map(|shard| shards.join(format!("shard-{shard}.db")));
-    let mut python = std::process::Command::new("python3");
+    let mut python = needs::program("python3");
     python
         .args(["-c", script])
         .args(files)

@@ -4,6 +4,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use anyhow::Context as _;
+
 use super::{conda, run, target};
 
 /// A folder below `foreign`.
@@ -17,7 +19,7 @@ pub(crate) struct Unpacked {
 enum Source {
     /// A suite and its packages.
     Debian(&'static str, &'static [&'static str]),
-    /// A package, and whether it needs its dependencies.
+    /// Packages with spaces between them, and whether they need their dependencies.
     CondaForge(&'static str, bool),
     /// A script that builds it from Debian's sources.
     Built(&'static str),
@@ -107,6 +109,42 @@ pub(crate) const CARGO_DENY: Unpacked = Unpacked {
     source: Source::CondaForge("cargo-deny=0.19.0", false),
     program: "bin/cargo-deny",
 };
+pub(crate) const ACTIONLINT: Unpacked = Unpacked {
+    name: "actionlint",
+    source: Source::CondaForge("actionlint=1.7.12", false),
+    program: "bin/actionlint",
+};
+pub(crate) const SHELLCHECK: Unpacked = Unpacked {
+    name: "shellcheck",
+    source: Source::CondaForge("shellcheck=0.11.0", true),
+    program: "bin/shellcheck",
+};
+/// A C compiler with the oldest glibc that packages support.
+pub(crate) const OLD_GLIBC: Unpacked = Unpacked {
+    name: "old-glibc",
+    source: Source::CondaForge(
+        if cfg!(target_arch = "aarch64") {
+            "gcc_impl_linux-aarch64=14.3 sysroot_linux-aarch64=2.28"
+        } else {
+            "gcc_impl_linux-64=14.3 sysroot_linux-64=2.28"
+        },
+        true,
+    ),
+    program: if cfg!(target_arch = "aarch64") {
+        "bin/aarch64-conda-linux-gnu-gcc"
+    } else {
+        "bin/x86_64-conda-linux-gnu-gcc"
+    },
+};
+/// conda-forge has no standard library for macOS of the pinned version.
+pub(crate) const RUST_FOR_MAC: Unpacked = Unpacked {
+    name: "rust-for-mac",
+    source: Source::CondaForge(
+        "rust=1.96.0 rust-std-x86_64-unknown-linux-gnu=1.96.0 rust-std-aarch64-apple-darwin=1.96.0",
+        false,
+    ),
+    program: "bin/rustc",
+};
 pub(crate) const SEAWEEDFS: Unpacked = Unpacked {
     name: "seaweedfs",
     source: Source::CondaForge("seaweedfs=4.18", false),
@@ -122,17 +160,18 @@ impl Unpacked {
     pub(crate) fn lack(&self, root: &Path) -> Option<String> {
         let source = match self.source {
             Source::Debian(..) | Source::Built(_) => {
-                "Debian: it needs apt with the sources of Debian 12"
+                "Debian, which needs apt with the sources of Debian 12"
             }
-            Source::CondaForge(..) => "conda-forge: put micromamba on the PATH",
+            Source::CondaForge(..) => "conda-forge, which needs micromamba on the PATH",
         };
         let is_installed = self.folder(root).join(self.program).exists();
-        (!is_installed).then(|| format!("{} comes from {source}", self.name))
+        (!is_installed).then(|| format!("`cargo xtask prepare` gets it from {source}"))
     }
 
     /// Installs it, and returns the path of its program.
     pub(crate) fn program(&self, root: &Path) -> anyhow::Result<PathBuf> {
-        self.install(root)?;
+        self.install(root)
+            .with_context(|| format!("{} is missing", self.name))?;
         Ok(std::path::absolute(self.folder(root).join(self.program))?)
     }
 
@@ -154,8 +193,9 @@ impl Unpacked {
             Source::Built(script) => {
                 run(Command::new(root.join(script)).arg(std::path::absolute(folder)?))
             }
-            Source::CondaForge(package, has_dependencies) => run(conda("micromamba")
-                .args(["create", "--quiet", "--yes", package])
+            Source::CondaForge(packages, has_dependencies) => run(conda("micromamba")
+                .args(["create", "--quiet", "--yes"])
+                .args(packages.split(' '))
                 .args((!has_dependencies).then_some("--no-deps"))
                 .args(["--override-channels", "--channel=conda-forge", "--prefix"])
                 .arg(folder)),

@@ -4,8 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 const LONG: &str = r"/\blong::/";
-const FILES_WITH_FILTERS: [&str; 3] = [
+const FILES_WITH_FILTERS: [&str; 4] = [
     ".config/nextest.toml",
+    "xtask/src/test/common.rs",
     "xtask/src/test/prerequisites.rs",
     "xtask/src/test/releases.rs",
 ];
@@ -26,11 +27,19 @@ fn sources(folder: &Path) -> Vec<(PathBuf, String)> {
 
 /// The arguments of `test(…)` in `text` that are neither an existing test nor an existing module.
 fn unknown(text: &str) -> Vec<String> {
-    let sources = ["chaos", "crates", "tests/tests", "tests/kubernetes"]
-        .map(|name| sources(&crate::root().join(name)));
+    let sources = [
+        "chaos",
+        "crates",
+        "tests/tests",
+        "tests/kubernetes",
+        "xtask",
+    ]
+    .map(|name| sources(&crate::root().join(name)));
     let in_tests = |path: &Path| {
         let below_root = path.strip_prefix(crate::root()).unwrap();
-        below_root.iter().any(|name| name == "tests")
+        below_root
+            .iter()
+            .any(|name| name == "tests" || name == "xtask")
     };
     let has = |module: &str, part: &str| {
         // A module `long` may be inside its parent's file.

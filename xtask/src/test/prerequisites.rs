@@ -4,14 +4,15 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use super::common;
 use crate::prepare::system::{self, Program};
 use crate::prepare::{kubernetes, unpacked};
 
-/// Tests that cannot run here.
-pub(super) struct Missing {
-    /// The prerequisite, as `TEST_WITHOUT` names it.
+pub(super) struct Prerequisite {
+    /// As `TEST_WITHOUT` and the tests' `need` name it.
     pub(super) name: &'static str,
-    pub(super) reason: String,
+    /// If it is missing here, the way to get it.
+    pub(super) lack: Option<String>,
     /// A filter in nextest's syntax.
     pub(super) tests: &'static str,
 }
@@ -74,16 +75,10 @@ const PROGRAMS: &[(&Program, &str)] = &[
     ),
 ];
 
-/// Looks at the machine after `prepare` has installed what it could.
-pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
-    let mut missing = Vec::new();
-    let mut add = |name, reason: Option<String>, tests| {
-        missing.extend(reason.map(|reason| Missing {
-            name,
-            reason,
-            tests,
-        }));
-    };
+/// Looks at the machine after `prepare` has installed all but the `failed` ones.
+pub(super) fn list(root: &Path, all: bool, failed: &[&str]) -> Vec<Prerequisite> {
+    let mut list = common::list(root, failed);
+    let mut add = |name, lack, tests| list.push(Prerequisite { name, lack, tests });
     let no_root = namespace_error()
         .map(|error| format!("namespaces and mounts need root on Linux ({error})"));
     add("root", no_root.clone(), NEED_ROOT);
@@ -128,6 +123,8 @@ pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
             "test(=console::long::drills) | test(=console::long::drills_queries)",
         ),
         (unpacked::GECKODRIVER, NEED_ENGINES),
+        (unpacked::OLD_GLIBC, "test(#dist::glibc::long::*)"),
+        (unpacked::RUST_FOR_MAC, "test(#macos::long::*)"),
         (
             unpacked::VALKEY,
             "test(=console::long::desk) | test(=console::long::desk_sentry)",
@@ -150,7 +147,7 @@ pub(super) fn missing(root: &Path, all: bool) -> Vec<Missing> {
     for (server, tests) in gate.into_iter().chain(long.into_iter().filter(|_| all)) {
         add(server.name, server.lack(root), tests);
     }
-    missing
+    list
 }
 
 fn namespace_error() -> Option<String> {

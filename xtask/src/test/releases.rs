@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::prerequisites::Missing;
+use super::prerequisites::Prerequisite;
 use crate::prepare;
 
 const COMMITS: [&str; 5] = ["0ec39cf", "6210f52", "6d4bc65", "7679caa", "0866123"];
@@ -33,11 +33,6 @@ const NEED_BINARIES: &str = "(test(#operations::rolling::*)
 const BOUNDS_SAMPLE: &str = "data-format-1-bounds.tar.zst";
 const NEED_BOUNDS_SAMPLE: &str = "test(#lake::lake_compat::repair::*)";
 
-/// The filter for all tests that read the folder of releases.
-pub(super) fn readers() -> String {
-    format!("{NEED_BINARIES} | {NEED_BOUNDS_SAMPLE}")
-}
-
 /// `TEST_RELEASES`, or the folder beside the checkout if it exists, or one in the target folder.
 pub(super) fn folder(root: &Path) -> std::io::Result<PathBuf> {
     let named = std::env::var_os("TEST_RELEASES").map(PathBuf::from);
@@ -46,8 +41,12 @@ pub(super) fn folder(root: &Path) -> std::io::Result<PathBuf> {
     std::path::absolute(named.or_else(beside).unwrap_or_else(own))
 }
 
-/// Returns what is absent. With `may_build`, it builds binaries from the git history first.
-pub(super) fn provide(root: &Path, may_build: bool) -> anyhow::Result<Vec<Missing>> {
+/// With `may_build`, it builds binaries from the git history first.
+pub(super) fn provide(
+    root: &Path,
+    all: bool,
+    may_build: bool,
+) -> anyhow::Result<Vec<Prerequisite>> {
     let folder = folder(root)?;
     let binary = |commit| format!("watershed-{commit}.zst");
     // Any other folder is the user's.
@@ -61,22 +60,16 @@ pub(super) fn provide(root: &Path, may_build: bool) -> anyhow::Result<Vec<Missin
             }
         }
     }
-    let lack = |names: &[String], remedy, tests| {
-        let absent = names.iter().find(|name| !folder.join(name).exists())?;
-        Some(Missing {
-            name: "releases",
-            reason: format!("{absent} is not in {}: {remedy}", folder.display()),
-            tests,
-        })
+    let needing = |name, files: &[String], remedy, tests| {
+        let absent = files.iter().find(|file| !folder.join(file).exists());
+        let lack = absent.map(|file| format!("{file} is not in {}: {remedy}", folder.display()));
+        Prerequisite { name, lack, tests }
     };
     let remedy = "set TEST_RELEASES, or let `cargo xtask test --all` build it";
-    let binaries = lack(&COMMITS.map(binary), remedy, NEED_BINARIES);
-    let sample = lack(
-        &[BOUNDS_SAMPLE.to_owned()],
-        "set TEST_RELEASES",
-        NEED_BOUNDS_SAMPLE,
-    );
-    Ok(binaries.into_iter().chain(sample).collect())
+    let binaries = needing("releases", &COMMITS.map(binary), remedy, NEED_BINARIES);
+    let sample = [BOUNDS_SAMPLE.to_owned()];
+    let sample = all.then(|| needing("old-lake", &sample, "set TEST_RELEASES", NEED_BOUNDS_SAMPLE));
+    Ok([binaries].into_iter().chain(sample).collect())
 }
 
 fn build(root: &Path, commit: &str, file: &Path) -> anyhow::Result<()> {

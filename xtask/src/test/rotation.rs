@@ -26,8 +26,13 @@ pub(crate) fn run(root: &Path, seconds: Option<String>) -> anyhow::Result<()> {
     let seconds = seconds.and_then(|seconds| seconds.parse().ok());
     let budget = Duration::from_secs(seconds.context("usage: cargo xtask rotate SECONDS")?);
     let began = Instant::now();
-    let missing = install_and_build(root, OPTIONS, &mut Steps::default())?;
-    let tests = list(root, OPTIONS, &format!("{LONG} & {}", runnable(&missing)))?;
+    // The time is limited, and each release is a cold build.
+    let prerequisites = install_and_build(root, OPTIONS, false, &mut Steps::default())?;
+    let tests = list(
+        root,
+        OPTIONS,
+        &format!("{LONG} & {}", runnable(&prerequisites)),
+    )?;
     let file = prepare::target(root).join("long-tests-passed.txt");
     let history = fs::read_to_string(&file).unwrap_or_default();
     let mut history = Vec::from_iter(history.lines().map(str::to_owned));

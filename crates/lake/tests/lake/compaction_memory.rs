@@ -8,6 +8,7 @@ use uuid::Uuid;
 use watershed_lake::{CommitRequest, CompactionLimits, Rows, Staged, StagedRange};
 use watershed_schema::{BatchBuilder, Column, Epoch, Seq, ShardId, TenantId};
 use watershed_test_support::compaction as world;
+use watershed_test_support::needs;
 
 use world::{World, content};
 
@@ -76,7 +77,7 @@ async fn fill(world: &World) {
 
 /// Bytes of a line of the process's status.
 fn memory(name: &str) -> usize {
-    let status = fs::read_to_string("/proc/self/status").expect("Linux");
+    let status = fs::read_to_string(needs::proc("self/status")).expect("Linux");
     let line = status
         .lines()
         .find_map(|line| line.strip_prefix(name))
@@ -100,7 +101,7 @@ mod long {
             threads: THREADS,
             ..CompactionLimits::default()
         };
-        fs::write("/proc/self/clear_refs", "5").expect("forgets the peak");
+        fs::write(needs::proc("self/clear_refs"), "5").expect("forgets the peak");
         let before = memory("VmRSS");
         let done = world
             .lake

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use watershed_lake::{CompactionLimits, DeleteFilter, Partitioning, StagedFile};
 use watershed_test_support::commit_port::Fault;
 use watershed_test_support::lake::request;
-use watershed_test_support::target;
+use watershed_test_support::needs;
 
 use model::{DAY_US, EPOCH, HOUR_US, Model, logs};
 
@@ -171,7 +171,7 @@ async fn pyiceberg_and_duckdb_read_time_ranges_of_mixed_specs() {
     let hour = 5 * DAY_US + HOUR_US;
     let ranges = json!([[0, 40 * DAY_US], [hour, hour + 1], [hour + 1, 7 * DAY_US]]);
     let table = model.world.table().await;
-    let output = Command::new(target().join("foreign/readers/bin/python"))
+    let output = Command::new(needs::foreign("readers/bin/python"))
         .arg(concat!(
             env!("CARGO_MANIFEST_DIR"),
             "/../../tests/foreign/count_ranges.py"

@@ -12,6 +12,7 @@ use futures::TryStreamExt as _;
 use watershed_lake::{CompactionLimits, Partitioning, Rows, StagedRange};
 use watershed_query::Engine;
 use watershed_schema::{BatchBuilder, Column, Epoch, EventType, EventWriter, Kind, Seq, TenantId};
+use watershed_test_support::needs;
 
 use cold::{Cold, HOUR_US, SHARD};
 
@@ -115,12 +116,7 @@ async fn ours(engine: &Engine, path: &Path) {
 }
 
 fn python() -> PathBuf {
-    // …/target/debug/deps/this-test
-    let test = std::env::current_exe().expect("a path");
-    test.ancestors()
-        .nth(3)
-        .expect("a target folder")
-        .join("foreign/readers/bin/python")
+    needs::foreign("readers/bin/python")
 }
 
 async fn expect_agreement(cold: &Cold, what: &str) {

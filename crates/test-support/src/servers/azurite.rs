@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::process::Command;
 
 use super::{BUCKET, foreign, get};
+use crate::needs;
 use crate::process::{Port, Process};
 
 /// The name of the account.
@@ -36,7 +37,7 @@ impl Azurite {
              const key = new azure.StorageSharedKeyCredential('{ACCOUNT}', '{KEY}');
              new azure.ContainerClient('http://{address}/{ACCOUNT}/{BUCKET}', key).create();"
         );
-        let mut node = Command::new("node");
+        let mut node = needs::program("node");
         let created = node.args(["-e", &create]).current_dir(foreign("azurite"));
         let created = created.output().expect("Node runs");
         assert!(created.status.success(), "{created:?}");

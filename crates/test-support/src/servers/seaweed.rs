@@ -8,6 +8,7 @@ use serde_json::json;
 use watershed_lake::storage::S3;
 
 use super::{BUCKET, foreign, get, s3_at};
+use crate::needs;
 use crate::process::{Port, Process};
 
 /// The id and the secret of a user who may do everything.
@@ -131,7 +132,7 @@ impl Seaweed {
     }
 
     fn request(&self, service: &str, path: &str, flags: &[&str]) -> String {
-        let output = Command::new("curl")
+        let output = needs::program("curl")
             .args(["--fail-with-body", "--noproxy", "*"])
             .args(["--aws-sigv4", &format!("aws:amz:us-east-1:{service}")])
             .args(["--user", &format!("{}:{}", WRITER.0, WRITER.1)])

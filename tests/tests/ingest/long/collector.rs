@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use watershed_tests::otlp::spans;
 use watershed_tests::protobuf::{double, fixed, message};
 use watershed_tests::server::Server;
-use watershed_tests::{curl, number, ports, target, until};
+use watershed_tests::{curl, needs, number, ports, until};
 
 const TIME_NS: u64 = 1_760_000_000_123_456_789;
 
@@ -37,7 +37,7 @@ impl Collector {
         });
         let file = dir.join("collector.json");
         std::fs::write(&file, settings.to_string()).unwrap();
-        let mut program = Command::new(target().join("foreign/collector/otelcol"));
+        let mut program = Command::new(needs::foreign("collector/otelcol"));
         let process = program.arg("--config").arg(file).spawn();
         let collector = Self {
             process: process.expect("run `cargo xtask prepare --all`"),

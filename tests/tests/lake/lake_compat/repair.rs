@@ -5,7 +5,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 use watershed_tests::server::Server;
-use watershed_tests::{curl, released, target, until};
+use watershed_tests::{curl, needs, released, until};
 
 mod long {
     use super::*;
@@ -57,7 +57,7 @@ mod long {
             ["http_url", expected["url"]],
             ["ns", expected["long_tenant"]]
         ]);
-        let output = Command::new(target().join("foreign/readers/bin/python"))
+        let output = Command::new(needs::foreign("readers/bin/python"))
             .arg(root.join("foreign/check_statistics.py"))
             .args([
                 "count",

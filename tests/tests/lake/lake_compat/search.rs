@@ -1,10 +1,8 @@
 //! Searches over the real hot tier, and their deadline over HTTP.
 
-use std::process::Command;
-
 use serde_json::{Value, json};
 use watershed_tests::server::Server;
-use watershed_tests::{curl, texts};
+use watershed_tests::{curl, needs, texts};
 
 mod long {
     use super::*;
@@ -38,7 +36,7 @@ mod long {
         let sql = newest.replace("ORDER", "WHERE id LIKE '49-511%' ORDER");
         for format in ["json", "ndjson"] {
             let request = json!({"sql": sql, "format": format, "deadline_ms": 8_000}).to_string();
-            let output = Command::new("curl")
+            let output = needs::program("curl")
                 .args([
                     "-s",
                     "--noproxy",

@@ -7,7 +7,7 @@ use watershed_client::{Client, CreateKeyRequest};
 use watershed_test_support::assert_contains;
 use watershed_test_support::servers::seaweed::{READER, Seaweed, WRITER};
 use watershed_tests::server::Server;
-use watershed_tests::{number, target, texts, until};
+use watershed_tests::{needs, number, texts, until};
 
 const ADMIN: &str = "the-admin-key-of-a-test";
 const ENGINES: [&str; 3] = ["pyiceberg", "duckdb", "clickhouse"];
@@ -21,7 +21,7 @@ struct Readers {
 impl Readers {
     /// The ids that the engine printed, or its error.
     fn read(&self, engine: &str, key: &str, table: &str) -> Result<Vec<String>, String> {
-        let output = Command::new(target().join("foreign/readers/bin/python"))
+        let output = Command::new(needs::foreign("readers/bin/python"))
             .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/foreign/read_rest.py"))
             .args([engine, &self.url, key, &self.s3.to_string(), table])
             .output()

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use watershed_test_support::walk;
 use watershed_tests::otlp::{Exporter, spans, text};
-use watershed_tests::{answered, number, seed, target, until};
+use watershed_tests::{answered, needs, number, seed, until};
 
 use crate::operations::fleet::{Fleet, Node};
 use crate::operations::load::{BATCH, send};
@@ -63,7 +63,7 @@ async fn started(node: &Node) {
 
 /// The node has `stored` spans, takes more from the SDK of Python, and counts all of them.
 async fn assert_serves(node: &Node, stored: u64) {
-    let sent = Command::new(target().join("foreign/python/bin/python"))
+    let sent = Command::new(needs::foreign("python/bin/python"))
         .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/foreign/send_otlp.py"))
         .args(["grpc", &node.grpc(), "10"])
         .output()

@@ -153,7 +153,7 @@ mod long {
     #[tokio::test(flavor = "multi_thread")]
     async fn real_sdk_shows_no_more_busy_cores_than_the_machine_has() {
         let node = Node::start(&[]);
-        let python = watershed_tests::target().join("foreign/shop-python/bin/python");
+        let python = watershed_tests::needs::foreign("shop-python/bin/python");
         let script = concat!(env!("CARGO_MANIFEST_DIR"), "/foreign/observe_otlp.py");
         let output = Command::new(python)
             .args([script, &node.server.http])

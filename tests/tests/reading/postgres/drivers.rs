@@ -5,8 +5,8 @@ use std::process::Command;
 
 use serde_json::json;
 use watershed_chaos::misuse::postgres::query;
+use watershed_tests::needs;
 use watershed_tests::postgres::Postgres;
-use watershed_tests::target;
 
 use super::connections::log_in;
 use super::{printed, psql, with_three_actors};
@@ -32,7 +32,7 @@ fn run(node: &Node, mut program: Command, script: &str, driver: &[&str]) -> Stri
 }
 
 async fn read_with(driver: &str) {
-    let python = Command::new(target().join("foreign/readers/bin/python"));
+    let python = Command::new(needs::foreign("readers/bin/python"));
     let node = with_three_actors(&[]).await;
     assert_eq!(run(&node, python, "postgres_drivers.py", &[driver]), "3\n");
 }
@@ -59,8 +59,8 @@ async fn duckdb_attaches_and_keeps_a_snapshot() {
 
 #[tokio::test]
 async fn pool_of_node_postgres_sends_parameters_without_types() {
-    let mut program = Command::new("node");
-    program.env("NODE_PATH", target().join("foreign/node/node_modules"));
+    let mut program = needs::program("node");
+    program.env("NODE_PATH", needs::foreign("node/node_modules"));
     let node = with_three_actors(&[]).await;
     assert_eq!(
         run(&node, program, "postgres_pool.mjs", &[]),

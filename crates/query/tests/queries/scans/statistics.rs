@@ -15,6 +15,7 @@ use watershed_lake::{
     StagedRange,
 };
 use watershed_schema::{Epoch, Seq, TenantId};
+use watershed_test_support::needs;
 
 use super::cold::{Cold, HOUR_US, SHARD, open_with};
 use super::model::{Event, pick, query, stage, tenants, texts, timestamp};
@@ -207,8 +208,7 @@ impl Table {
     }
 
     fn python(&self, command: &str, argument: &Value) {
-        let python =
-            Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("foreign/readers/bin/python");
+        let python = needs::foreign("readers/bin/python");
         let script =
             Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/foreign/check_statistics.py");
         let output = Command::new(python)

@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use watershed_lake::{CompactionLimits, DeleteFilter, FileToRead, WordCondition};
 use watershed_query::Optimization;
 use watershed_schema::{Column, Epoch};
+use watershed_test_support::needs;
 
 use super::merged::{GROUP_ROWS, ROWS, Table, id, local, run};
 
@@ -339,12 +340,7 @@ async fn word_index_and_derived_columns_do_not_disturb_pyiceberg_and_duckdb() {
         ["id", &id(599)],
         ["service_name", "left out"],
     ];
-    let test = std::env::current_exe().unwrap();
-    let python = test
-        .ancestors()
-        .nth(3)
-        .unwrap()
-        .join("foreign/readers/bin/python");
+    let python = needs::foreign("readers/bin/python");
     let script =
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/foreign/check_statistics.py");
     let argument = json!({ "folder": table.0.dir.path(), "filters": filters }).to_string();
