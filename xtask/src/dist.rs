@@ -1,18 +1,25 @@
-//! `cargo xtask dist`: the files of a release, made without a network or a Docker daemon.
+//! `cargo xtask dist`: the files of a release for this machine's system and architecture, made
+//! without a Docker daemon.
 
 mod deb;
 mod files;
+mod glibc;
 mod image;
 mod sbom;
 
+use std::env::consts::{ARCH, OS};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use crate::javascript::PACKAGE;
 use crate::process::output;
-use files::{Release, VERSION, copy, write};
+use files::{IS_MAC, Release, VERSION, copy, write};
+use glibc::Toolchain;
 
+/// Starts a node, and has it ingest, archive and query.
+pub(crate) const TRIAL: &str = "deploy/package/try.sh";
+const BUILD: [&str; 3] = ["--bin=watershed", "--release", "--frozen"];
 const COMPLETIONS: [(&str, &str); 3] = [
     ("bash", "share/bash-completion/completions/watershed"),
     ("zsh", "share/zsh/vendor-completions/_watershed"),
@@ -37,12 +44,24 @@ pub(crate) fn run(root: &Path, mut arguments: impl Iterator<Item = String>) -> a
             ),
         }
     }
-    if binary.is_none() {
-        crate::cargo(&["build", "--bin=watershed", "--release", "--frozen"])?;
-    }
+    anyhow::ensure!(!(IS_MAC && image_only), "the image is built on Linux");
+    let binary = match binary {
+        Some(binary) => binary,
+        // The image has the libraries of this machine.
+        None if IS_MAC || image_only => {
+            crate::prepare::run(
+                crate::without_lints()
+                    .arg("build")
+                    .args(BUILD)
+                    .current_dir(root),
+            )?;
+            target.join("release/watershed")
+        }
+        None => build_for_old_glibc(root)?,
+    };
     fs::create_dir_all(&out)?;
     let work = tempfile::tempdir_in(&out)?;
-    let name = format!("watershed-{VERSION}-{}-linux", std::env::consts::ARCH);
+    let name = format!("watershed-{VERSION}-{ARCH}-{OS}");
     let commit_time = output(
         Command::new("git")
             .args(["log", "-1", "--format=%ct"])
@@ -55,20 +74,17 @@ pub(crate) fn run(root: &Path, mut arguments: impl Iterator<Item = String>) -> a
         time: commit_time.map_or_else(|_| "0".to_owned(), |time| time.trim().to_owned()),
         level,
     };
-    strip(
-        &release,
-        &binary.unwrap_or_else(|| target.join("release/watershed")),
-    )?;
+    strip(&release, &binary)?;
 
-    let names = [
-        format!("{name}.tar.gz"),
-        format!("watershed_{VERSION}_{}.deb", files::architecture()?),
-        format!("{name}.oci.tar"),
-        format!("{name}.cdx.json"),
-        format!("watershed-client-{VERSION}.tgz"),
-    ];
-    let [archive, package, image, sbom, client] = names.each_ref().map(|name| out.join(name));
-    image::build(&release, &image)?;
+    let mut names = Vec::new();
+    let mut file = |name: String| {
+        let path = out.join(&name);
+        names.push(name);
+        path
+    };
+    if !IS_MAC {
+        image::build(&release, &file(format!("{name}.oci.tar")))?;
+    }
     if image_only {
         return Ok(());
     }
@@ -78,15 +94,37 @@ pub(crate) fn run(root: &Path, mut arguments: impl Iterator<Item = String>) -> a
             .tar(&release.work, 0)
             .arg(format!("-Igzip -n{level}"))
             .arg("-cf")
-            .arg(archive)
+            .arg(file(format!("{name}.tar.gz")))
             .arg(&name),
     )?;
-    deb::build(&release, &package)?;
-    write(&sbom, &sbom::describe(root)?)?;
-    copy(&root.join(PACKAGE), &client)?;
-    let checksums = output(Command::new("sha256sum").args(&names).current_dir(&out))?;
+    if !IS_MAC {
+        let package = format!("watershed_{VERSION}_{}.deb", files::architecture()?);
+        deb::build(&release, &file(package))?;
+    }
+    write(&file(format!("{name}.cdx.json")), &sbom::describe(root)?)?;
+    copy(
+        &root.join(PACKAGE),
+        &file(format!("watershed-client-{VERSION}.tgz")),
+    )?;
+    let mut hash = Command::new(if IS_MAC { "shasum" } else { "sha256sum" });
+    let checksums = output(
+        hash.args(IS_MAC.then_some("-a256"))
+            .args(&names)
+            .current_dir(&out),
+    )?;
     crate::report(&format!("{}:\n{checksums}", out.display()));
     write(&out.join("SHA256SUMS"), &checksums)
+}
+
+/// Returns the program, after it has worked with that glibc.
+fn build_for_old_glibc(root: &Path) -> anyhow::Result<PathBuf> {
+    let toolchain = Toolchain::install(root)?;
+    crate::prepare::run(toolchain.build().args(BUILD).current_dir(root))?;
+    let folder = crate::prepare::target(root).join(Toolchain::target());
+    let binary = folder.join("release/watershed");
+    glibc::check(&binary)?;
+    crate::prepare::run(Command::new(root.join(TRIAL)).args(toolchain.loading(&binary)?))?;
+    Ok(binary)
 }
 
 fn strip(release: &Release, binary: &Path) -> anyhow::Result<()> {

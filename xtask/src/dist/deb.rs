@@ -4,8 +4,6 @@
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::Context as _;
-
 use super::files::{self, Release, VERSION, copy, write};
 use crate::process::output;
 
@@ -41,7 +39,7 @@ Description: store for traces, metrics, logs and product events
         .split('\t')
         .next()
         .unwrap_or("0"),
-        glibc_minor(&release.binary())?,
+        super::glibc::minor(&release.binary())?,
     );
     write(&tree.join("DEBIAN/control"), &control)?;
     write(&tree.join("DEBIAN/conffiles"), &format!("/{SETTINGS}\n"))?;
@@ -62,15 +60,4 @@ Description: store for traces, metrics, logs and product events
             .env("SOURCE_DATE_EPOCH", &release.time),
     )
     .map(drop)
-}
-
-/// The newest version of the C library whose symbols the binary uses.
-fn glibc_minor(binary: &Path) -> anyhow::Result<u32> {
-    let headers = output(Command::new("objdump").arg("-p").arg(binary))?;
-    let versions = headers.split_whitespace().filter_map(|name| match name {
-        // Packed relocations.
-        "GLIBC_ABI_DT_RELR" => Some(36),
-        _ => name.strip_prefix("GLIBC_2.")?.parse().ok(),
-    });
-    versions.max().context("the binary is not linked to glibc")
 }

@@ -7,6 +7,7 @@ use std::process::Command;
 use crate::process::output;
 
 pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
+pub(super) const IS_MAC: bool = cfg!(target_os = "macos");
 /// Permissions that do not depend on the builder's umask.
 pub(super) const MODE: &str = "u=rwX,go=rX";
 
@@ -30,7 +31,7 @@ impl Release {
 
     /// A `tar` command whose output depends only on names and contents.
     pub(super) fn tar(&self, folder: &Path, owner: u32) -> Command {
-        let mut tar = Command::new("tar");
+        let mut tar = Command::new(if IS_MAC { "gtar" } else { "tar" });
         tar.args(["--sort=name", "--numeric-owner", "--mode", MODE]);
         tar.args([
             format!("--owner={owner}"),
