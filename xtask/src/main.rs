@@ -2,6 +2,8 @@
 
 mod dist;
 mod javascript;
+#[cfg(test)]
+mod macos;
 mod package;
 mod prepare;
 mod process;
@@ -16,7 +18,7 @@ const HELP: &str = "cargo xtask <task>
 
   test     the gate; --all adds the long tests, --ci fails if a prerequisite is missing
   rotate   SECONDS: for that long, starts the long tests that passed least recently
-  lint     format, tidy, licences, JavaScript, Python, clippy
+  lint     format, tidy, licences, advisories, workflows, JavaScript, Python, clippy
   tidy     project rules: layers, terms, links
   doc      builds the API documentation, and fails on a warning
   prepare  installs the gate's programs into the target folder; --all adds those of the long tests
@@ -97,18 +99,14 @@ fn lint() -> anyhow::Result<()> {
     let (root, mut steps) = (root(), steps::Steps::default());
     steps.run("format", || cargo(&["fmt", "--all", "--check"]))?;
     steps.run("tidy", tidy)?;
-    steps.run("licences", || {
-        let mut deny = Command::new(prepare::unpacked::CARGO_DENY.program(&root)?);
-        prepare::run(
-            deny.args([
-                "--workspace",
-                "--locked",
-                "check",
-                "licenses",
-                "--hide-inclusion-graph",
-            ])
-            .current_dir(&root),
-        )
+    steps.run("licences and advisories", || dependencies(&root))?;
+    steps.run("workflows and their script", || {
+        let shellcheck = prepare::unpacked::SHELLCHECK.program(&root)?;
+        prepare::run(Command::new(&shellcheck).arg(root.join(dist::TRIAL)))?;
+        let mut actionlint = Command::new(prepare::unpacked::ACTIONLINT.program(&root)?);
+        actionlint.arg("-shellcheck").arg(shellcheck);
+        let files = std::fs::read_dir(root.join(".github/workflows"))?;
+        prepare::run(actionlint.args(files.flatten().map(|file| file.path())))
     })?;
     steps.run("JavaScript", || javascript::lint(&root))?;
     steps.run("Python", || {
@@ -137,6 +135,23 @@ fn lint() -> anyhow::Result<()> {
     }
     steps.report();
     Ok(())
+}
+
+fn dependencies(root: &Path) -> anyhow::Result<()> {
+    let program = prepare::unpacked::CARGO_DENY.program(root)?;
+    let deny = |arguments: &[&str]| {
+        let mut deny = Command::new(&program);
+        deny.args(["--workspace", "--locked"]).args(arguments);
+        deny.current_dir(root);
+        deny
+    };
+    prepare::run(&mut deny(&["check", "licenses", "--hide-inclusion-graph"]))?;
+    if deny(&["fetch", "db"]).output()?.status.success() {
+        prepare::run(&mut deny(&["check", "advisories", "--disable-fetch"]))
+    } else {
+        report("advisories are NOT checked: RustSec's database cannot be reached");
+        Ok(())
+    }
 }
 
 fn tidy() -> anyhow::Result<()> {
