@@ -94,7 +94,12 @@ impl Hot {
         lake.commit(&request).await.expect("commits");
     }
 
-    fn matching(&self, shard: ShardId, request: &HotRequest) -> Result<Blocks, HotTierError> {
+    fn matching(
+        &self,
+        shard: ShardId,
+        request: &HotRequest,
+        limit: usize,
+    ) -> Result<Blocks, HotTierError> {
         if let Some(first) = self
             .trimmed
             .lock()
@@ -102,18 +107,18 @@ impl Hot {
         {
             return Err(HotTierError::Trimmed { shard, first });
         }
-        let mut blocks = self.shards.lock()[&shard].clone();
-        blocks.retain(|block @ (first, batch)| {
+        let shards = self.shards.lock();
+        let passed = shards[&shard].partition_point(|block| end(block) <= request.from_seq);
+        let blocks = shards[&shard][passed..].iter().filter(|(first, batch)| {
             let header = batch.header();
-            *batch.tenant() == request.tenant
-                && *first < request.to_seq_exclusive
-                && end(block) > request.from_seq
+            *first < request.to_seq_exclusive
+                && *batch.tenant() == request.tenant
                 && request
                     .from_us
                     .is_none_or(|from| from <= header.max_timestamp_us)
                 && request.to_us.is_none_or(|to| header.min_timestamp_us < to)
         });
-        Ok(blocks)
+        Ok(blocks.take(limit).cloned().collect())
     }
 }
 
@@ -145,7 +150,7 @@ impl HotTier for Hot {
             .await
             .expect("is open");
         tokio::task::yield_now().await;
-        let mut blocks = self.matching(shard, request)?;
+        let mut blocks = self.matching(shard, request, 2)?;
         let next = blocks
             .get(1)
             .map_or(request.to_seq_exclusive, |(first, _)| *first);
@@ -159,7 +164,7 @@ impl HotTier for Hot {
         shard: ShardId,
         request: &HotRequest,
     ) -> Result<Vec<HotTimeBounds>, HotTierError> {
-        let blocks = self.matching(shard, request)?;
+        let blocks = self.matching(shard, request, usize::MAX)?;
         Ok(blocks
             .iter()
             .map(|(first, batch)| HotTimeBounds::of(*first, batch.header()))
@@ -171,7 +176,7 @@ impl HotTier for Hot {
         shard: ShardId,
         request: &HotRequest,
     ) -> Result<Vec<HotHead>, HotTierError> {
-        let blocks = self.matching(shard, request)?.into_iter();
+        let blocks = self.matching(shard, request, usize::MAX)?.into_iter();
         let heads = blocks.map(|(first_seq, batch)| HotHead {
             first_seq,
             rows: batch.header().rows,
