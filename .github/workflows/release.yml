@@ -54,13 +54,13 @@ jobs:
           mkdir unpacked
           tar -xzf packages/watershed-*-linux.tar.gz --strip-components=1 -C unpacked
           for system in almalinux:8 amazonlinux:2023; do
-            docker run --rm --network none --volume "$PWD:/work:ro" "$system" \
-              /work/deploy/package/try.sh /work/unpacked/bin/watershed
+            docker run --rm --network none --volume "$PWD:/checkout:ro" "$system" \
+              /checkout/deploy/package/try.sh /checkout/unpacked/bin/watershed
           done
       - name: The Debian package
         run: |
-          docker run --rm --network none --volume "$PWD:/work:ro" ubuntu:22.04 \
-            sh -c 'dpkg --install /work/packages/*.deb && /work/deploy/package/try.sh watershed'
+          docker run --rm --network none --volume "$PWD:/checkout:ro" ubuntu:22.04 \
+            sh -c 'dpkg --install /checkout/packages/*.deb && /checkout/deploy/package/try.sh watershed'
       - name: The image
         run: |
           docker load --input packages/*.oci.tar
