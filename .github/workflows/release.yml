@@ -105,10 +105,12 @@ jobs:
           done
           cd packages && sha256sum watershed* >SHA256SUMS
       - name: Publish the image
+        env:
+          IMAGE: ${{ vars.IMAGE }}
         run: |
           version=${GITHUB_REF_NAME#v}
-          image=ghcr.io/${GITHUB_REPOSITORY,,}:$version
-          echo "$GH_TOKEN" | docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin
+          image=${IMAGE:?set the variable IMAGE of the repository}:$version
+          echo "$GH_TOKEN" | docker login "${IMAGE%%/*}" --username "$GITHUB_ACTOR" --password-stdin
           for arch in x86_64 aarch64; do
             docker load --input "packages/watershed-$version-$arch-linux.oci.tar"
             docker tag "watershed:$version" "$image-$arch"
