@@ -13,6 +13,7 @@ pub mod range;
 pub mod run;
 pub mod source;
 pub mod timelines;
+pub mod visits;
 
 pub use crate::computed::Needs;
 pub use crate::computed::row::{is_identity_call, is_product_event};
@@ -23,7 +24,7 @@ pub use crate::functions::value_counts::{BUCKET_VALUES_MAX, ValueCount, ValueCou
 pub use crate::functions::window_funnel::attempt::{
     Mode, Moment, Rules, STEPS_MAX, Search, Window,
 };
-pub use crate::functions::{CohortRule, EXACT_SUM, TIME_BUCKET, URL_HOST};
+pub use crate::functions::{CohortRule, EXACT_SUM, TIME_BUCKET};
 pub use crate::packs::{Key, Who};
 pub use crate::runtime::Attempts;
 pub use crate::timelines::{Entry, Timeline};

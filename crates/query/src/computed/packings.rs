@@ -18,6 +18,7 @@ use watershed_schema::{Column, TenantId};
 use super::read_links::Kind;
 use super::row::{PRODUCT_TYPES, has_product_type};
 use super::{column, is_call};
+use crate::analysis::visits;
 use crate::functions::IS_CRAWLER;
 use crate::hot::TIER;
 use crate::packs::Pack;
@@ -33,7 +34,7 @@ const NAME: &str = "event_name";
 /// The texts of the packs of product events. A condition on these alone decodes no file.
 pub(crate) const DIMENSIONS: [&str; 5] = ["event_type", NAME, "resource_ns", IS_CRAWLER_NAME, TIER];
 /// The bytes of all prepared packs for each product event, as measured with `bench/busy_day.py --product`.
-const EVENT_BYTES: u64 = 40;
+const EVENT_BYTES: u64 = 54;
 
 /// A scan with the arguments of its packer.
 pub(crate) struct Packing {
@@ -49,6 +50,13 @@ pub(crate) struct Packings {
     pub(crate) session: SessionContext,
     pub(crate) scan: DataFrame,
     all_time: DataFrame,
+}
+
+fn dimensions() -> [Expr; DIMENSIONS.len()] {
+    DIMENSIONS.map(|name| match name {
+        IS_CRAWLER_NAME => IS_CRAWLER.call(vec![column(Column::HttpUserAgent)]),
+        name => col(name),
+    })
 }
 
 pub(crate) fn no_text() -> Expr {
@@ -126,14 +134,17 @@ impl Packings {
             .into_iter()
             .chain(range)
             .fold(has_product_type(), Expr::and);
-        let texts = DIMENSIONS.map(|name| match name {
-            IS_CRAWLER_NAME => IS_CRAWLER.call(vec![column(Column::HttpUserAgent)]),
-            name => col(name),
-        });
         Ok(Packing {
             group: name.map(|_| NAME),
-            ..self.rows(&self.scan, condition, None, texts.into())?
+            ..self.rows(&self.scan, condition, None, dimensions().into())?
         })
+    }
+
+    /// All of those, also with the texts of visits. These have many more values, which other reports need not read.
+    pub(crate) fn visits(&self, range: Option<Expr>) -> Result<Packing> {
+        let condition = range.into_iter().fold(has_product_type(), Expr::and);
+        let texts = dimensions().into_iter().chain(visits::texts()?);
+        self.rows(&self.scan, condition, None, texts.collect())
     }
 
     /// The names of the other events. They tell whether a step can match any of those.
@@ -235,6 +246,7 @@ impl Packings {
             all.traits(),
             all.product(Some("any"), None),
             all.product(None, None),
+            all.visits(None),
         ] {
             result = result.and(
                 all.read(vec![packing.map_err(of)?], &mut |_, _| Ok(()))

@@ -45,11 +45,11 @@ pub(crate) fn value(name: &str, needs: &Needs) -> Result<Option<Expr>> {
     }))
 }
 
-fn is_a(kind: EventType) -> Expr {
+pub(crate) fn is_a(kind: EventType) -> Expr {
     column(Column::EventType).eq(lit(kind.as_str()))
 }
 
-fn http_route() -> Result<Expr> {
+pub(crate) fn http_route() -> Result<Expr> {
     let has_hash_path = column(Column::HttpUrl).like(lit("%#%/%"));
     let place = when(has_hash_path, column(Column::HttpUrl)).otherwise(column(Column::HttpPath))?;
     let named = JSON_GET.call(vec![column(Column::Attributes), lit("http.route")]);

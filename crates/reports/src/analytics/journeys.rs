@@ -18,8 +18,10 @@ pub(super) struct Journeys {
     pub(super) actor: Actor,
     /// A text to keep of each event.
     pub(super) label: Option<Expr>,
-    /// Events to mark, and perhaps a text that is never null to mark each with. They are collected whatever their type is.
-    pub(super) marked: Option<(Step, Option<Expr>)>,
+    /// Events to mark. They are collected whatever their type is.
+    pub(super) marked: Option<Step>,
+    /// A text to mark those with, which is never null. Without them, it marks the events that have it.
+    pub(super) mark: Option<Expr>,
     pub(super) filters: Vec<String>,
     pub(super) needs: Needs,
     pub(super) range: Range,
@@ -97,13 +99,14 @@ impl<R: Report> timelines::Report for Counting<'_, R> {
 
     fn selection(&self, source: &Source) -> Result<Selection, QueryError> {
         let journeys = self.0.journeys();
-        let (mut steps, mut mark) = (vec![timelines::Step::of(is_product_event())], None);
-        if let Some((step, text)) = &journeys.marked {
+        let mut steps = vec![timelines::Step::of(is_product_event())];
+        let mut mark = journeys.mark.clone();
+        if let Some(step) = &journeys.marked {
             let marked = step.followed(source)?;
             // A text shows the mark by itself, and the condition may be costly.
-            if let Some(text) = text {
+            if let Some(text) = mark.take() {
                 let condition = marked.condition.clone().filter(|_| step.event == ANY);
-                let text = when(condition.unwrap_or_else(|| marked.whole()), text.clone()).end();
+                let text = when(condition.unwrap_or_else(|| marked.whole()), text).end();
                 mark = Some(text.map_err(QueryError::internal)?);
             }
             match step.event == ANY {

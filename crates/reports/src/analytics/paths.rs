@@ -7,11 +7,10 @@ use datafusion::prelude::{coalesce, col};
 use watershed_query::QueryError;
 use watershed_query::analysis::field::{self, Actor, Field};
 use watershed_query::analysis::range::Range;
-use watershed_query::analysis::{Entry, Texts, Timeline, filter};
+use watershed_query::analysis::{Entry, Texts, Timeline, filter, visits};
 use watershed_schema::{Column, proto};
 
 use super::journeys::{Journeys, Report, gap_us, is_marked};
-use super::origin;
 use super::statistics::share;
 use super::step::Step;
 use super::{LISTED_MAX, count_or};
@@ -40,7 +39,10 @@ impl Paths {
         let step = Step::of("event", request.event.as_ref())?;
         let actor = Actor::of(&request.actor)?;
         let (field, label) = match request.label.as_str() {
-            "page" => (origin::ROUTE, Some(origin::of_views(origin::page())?)),
+            "page" => {
+                let page = visits::page().and_then(visits::of_views);
+                ("", Some(page.map_err(QueryError::internal)?))
+            }
             field => (
                 field,
                 Field::optional("label", field)?.as_ref().map(Field::text),
@@ -63,7 +65,8 @@ impl Paths {
                     Some(label) => coalesce(vec![label, name]),
                     None => name,
                 }),
-                marked: Some((step, None)),
+                marked: Some(step),
+                mark: None,
                 filters,
                 range: range_of!(request, now_us)?,
                 needs_beginnings: false,

@@ -51,7 +51,7 @@ impl Sessions {
         let actor = Actor::of(&request.actor)?;
         let by_origin = Origin::from_name(&request.by);
         let (by, label) = match by_origin {
-            Some(by) => (origin::field(by), Some(origin::label(by)?)),
+            Some(by) => ("", Some(origin::label(by)?)),
             None => (
                 request.by.as_str(),
                 Field::optional("by", &request.by)?
@@ -69,6 +69,7 @@ impl Sessions {
                 actor,
                 label,
                 marked: None,
+                mark: None,
                 filters,
                 range,
                 needs_beginnings: by_origin.is_some(),

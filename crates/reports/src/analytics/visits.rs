@@ -3,16 +3,13 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use arrow::datatypes::DataType;
 use datafusion::common::HashMap;
-use datafusion::functions::expr_fn::{btrim, concat, left, upper};
-use datafusion::logical_expr::{Expr, cast, when};
-use datafusion::prelude::{coalesce, lit};
 use serde::Serialize;
 use watershed_panels::Origin;
 use watershed_query::QueryError;
-use watershed_query::analysis::field::{self, Actor, Field};
+use watershed_query::analysis::field::{self, Actor};
 use watershed_query::analysis::range::Range;
+use watershed_query::analysis::visits::{price, revenue};
 use watershed_query::analysis::{Entry, Texts, Timeline, filter};
 use watershed_schema::proto;
 
@@ -21,15 +18,10 @@ use super::origin;
 use super::statistics::share;
 use super::step::{ANY, Step};
 
-/// The default conversion. In Segment's specification, the events that are left out repeat the revenue of an order.
-const HAS_REVENUE: &str = "event_type = 'track' \
-    AND event_name NOT IN ('Checkout Started', 'Order Updated', 'Order Cancelled', 'Order Refunded') \
-    AND coalesce(json_number(properties, 'revenue') > 0, json_get(properties, 'revenue') <> '')";
 /// Amounts are added as integers of this many units, so that a sum does not depend on the order of events.
 const UNITS: f64 = 1e9;
 /// With larger amounts, those sums could overflow.
 const AMOUNT_MAX: f64 = 1e15;
-const CURRENCY_CHARS_MAX: i64 = 12;
 /// An estimate of the memory of one count, in its map and in the response.
 const COUNT_BYTES: usize = 160;
 
@@ -91,22 +83,6 @@ pub(super) struct Counts {
     prices: HashMap<(u32, u32), u64>,
 }
 
-/// An event's amount, a space and its currency. The amount is empty without revenue, and `?` if it is no number.
-fn price() -> Result<Expr, QueryError> {
-    let revenue = Field::of("revenue", "properties.revenue")?;
-    let other = when(revenue.text().not_eq(lit("")), lit("?")).end();
-    let amount = coalesce(vec![
-        cast(revenue.number("revenue")?, DataType::Utf8),
-        other.map_err(QueryError::internal)?,
-    ]);
-    let currency = btrim(vec![Field::of("currency", "properties.currency")?.text()]);
-    let currency = upper(left(currency, lit(CURRENCY_CHARS_MAX)));
-    Ok(cast(
-        concat(vec![amount, lit(" "), currency]),
-        DataType::Utf8,
-    ))
-}
-
 #[expect(clippy::cast_possible_truncation, reason = "the amount is bounded")]
 fn units(amount: &str) -> Option<i128> {
     let amount = amount.parse::<f64>().ok()?;
@@ -116,28 +92,24 @@ fn units(amount: &str) -> Option<i128> {
 impl Visits {
     pub(super) fn of(request: &VisitsRequest) -> Result<Self, QueryError> {
         let actor = Actor::of("")?;
-        let conversion = proto::EventStep {
-            event: ANY.to_owned(),
-            filters: vec![
-                request
-                    .conversion
-                    .as_deref()
-                    .unwrap_or(HAS_REVENUE)
-                    .to_owned(),
-            ],
+        let step = |condition: &String| {
+            let (event, filters) = (ANY.to_owned(), vec![condition.clone()]);
+            Step::of("conversion", Some(&proto::EventStep { event, filters }))
         };
-        let conversion = Step::of("conversion", Some(&conversion))?;
+        let conversion = request.conversion.as_ref().map(step).transpose()?;
+        let mark = conversion.as_ref().map_or_else(revenue, |_| price());
         let filters = filter::check("filters", &request.filters)?;
-        let fields = [actor.followed(), origin::field(request.by)];
+        let conditions = conversion.iter().flat_map(|step| &step.filters);
         Ok(Self {
             is_conversion_named: request.conversion.is_some(),
             limit: request.limit,
             journeys: Journeys {
                 gap_us: gap_us("")?,
-                needs: field::needs(&fields, filters.iter().chain(&conversion.filters)),
+                needs: field::needs(&[], filters.iter().chain(conditions)),
                 actor,
                 label: Some(origin::label(request.by)?),
-                marked: Some((conversion, Some(price()?))),
+                marked: conversion,
+                mark: Some(mark.map_err(QueryError::internal)?),
                 filters,
                 range: Range {
                     from_us: Some(request.range_us.0),

@@ -13,6 +13,7 @@ use datafusion::prelude::{col, lit};
 use watershed_schema::{Column, EventType};
 
 use super::{Range, Selection, Source, Step, bits};
+use crate::analysis::visits;
 use crate::computed::NAMES;
 use crate::computed::dimensions::of_dimensions;
 use crate::computed::packings::{DIMENSIONS, Packing, has_id, no_text};
@@ -38,6 +39,19 @@ impl Selection {
             self.filter.clone(),
             vec![first],
         ))
+    }
+
+    /// The label and the mark as columns of the packs of visits, if it needs those.
+    fn texts_of_visits(&self) -> Result<Option<[Expr; 2]>> {
+        if self.label.is_none() {
+            return Ok(None);
+        }
+        let all = visits::texts()?;
+        let own = |text: &Option<Expr>| match text {
+            Some(text) => Some(col(visits::NAMES[all.iter().position(|one| one == text)?])),
+            None => Some(no_text()),
+        };
+        Ok(own(&self.label).zip(own(&self.mark)).map(Into::into))
     }
 }
 
@@ -86,7 +100,7 @@ fn value(condition: &Expr, column: Column) -> Option<&str> {
 }
 
 impl Known {
-    fn of(selection: &Selection, step: &Step, is_first: bool) -> Self {
+    fn of(selection: &Selection, step: &Step, is_first: bool, is_of_visits: bool) -> Self {
         let all = Vec::from_iter(
             selection
                 .filter
@@ -103,7 +117,7 @@ impl Known {
                 || kind.is_some_and(|kind| PRODUCT_TYPES.contains(&kind))
         };
         let texts = selection.label.iter().chain(&selection.mark);
-        let texts = texts.filter(|_| is_first || !selection.labels_first_step);
+        let texts = texts.filter(|_| (is_first || !selection.labels_first_step) && !is_of_visits);
         let mut needed = (selection.filter.iter().chain([&step.events]))
             .chain(&step.condition)
             .chain(texts);
@@ -133,12 +147,15 @@ fn names_time(expr: &Expr) -> bool {
 }
 
 pub(super) async fn of(selection: &Selection, source: &Source) -> Result<Vec<Input>> {
-    let steps = selection.steps.iter().enumerate();
-    let steps = Vec::from_iter(steps.map(|(at, step)| Known::of(selection, step, at == 0)));
-    let (all, chooser) = (
-        any_of(&steps).unwrap_or(lit(false)),
-        Chooser { selection, source },
-    );
+    let of_visits = selection.texts_of_visits()?;
+    let known = |(at, step)| Known::of(selection, step, at == 0, of_visits.is_some());
+    let steps = Vec::from_iter(selection.steps.iter().enumerate().map(known));
+    let all = any_of(&steps).unwrap_or(lit(false));
+    let chooser = Chooser {
+        selection,
+        source,
+        of_visits,
+    };
     let is_divided = !selection.filter.iter().any(names_time)
         && !runtime::Scope::current().is_spilling()
         && runtime::is_on(Optimization::CachedStates)
@@ -181,6 +198,7 @@ pub(super) async fn of(selection: &Selection, source: &Source) -> Result<Vec<Inp
 struct Chooser<'a> {
     selection: &'a Selection,
     source: &'a Source,
+    of_visits: Option<[Expr; 2]>,
 }
 
 impl Chooser<'_> {
@@ -270,12 +288,11 @@ impl Chooser<'_> {
                 .iter()
                 .map(|step| own(&step.whole(), lit(false))),
         )?;
-        let [label, mark] = [&selection.label, &selection.mark].map(|text| {
-            cast(
-                text.as_ref()
-                    .map_or_else(no_text, |text| own(text, no_text())),
-                DataType::Utf8,
-            )
+        let [label, mark] = self.of_visits.clone().unwrap_or_else(|| {
+            [&selection.label, &selection.mark].map(|text| {
+                let text = text.as_ref().map(|text| own(text, no_text()));
+                cast(text.unwrap_or_else(no_text), DataType::Utf8)
+            })
         });
         let values = vec![
             when(own(&wanted, lit(false)), met).end()?,
@@ -283,6 +300,12 @@ impl Chooser<'_> {
             mark,
             col(TIER),
         ];
+        if self.of_visits.is_some() {
+            let columns = [&DIMENSIONS[..], &visits::NAMES].concat();
+            let meaning = Meaning::Events(Some(source.packings.compiled(&columns, values)?));
+            let packing = source.packings.visits(selection.range.condition())?;
+            return Ok(vec![self.input(packing, meaning)]);
+        }
         let compiled = source.packings.compiled(&DIMENSIONS, values)?;
         let names = read.iter().map(|step| step.name.as_deref());
         let names = match names.collect::<Option<BTreeSet<_>>>() {

@@ -4,6 +4,7 @@ mod details;
 mod packs;
 mod returning;
 mod summaries;
+mod visits;
 
 use std::sync::Arc;
 use std::time::Duration;

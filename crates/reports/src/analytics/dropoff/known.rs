@@ -5,14 +5,13 @@ use datafusion::prelude::{col, lit, when};
 use serde_json::{Map, Value};
 use watershed_query::QueryError;
 use watershed_query::analysis::field::Field;
-use watershed_query::analysis::is_identity_call;
+use watershed_query::analysis::{is_identity_call, visits};
 use watershed_schema::{Column, key_hash};
 
 use super::features::{Counted, Features, Kind};
 use super::scans::{Event, Scans};
 use super::subjects::Subjects;
 use crate::analytics::funnel::Funnel;
-use crate::analytics::origin;
 
 /// It is compared unless it is the site itself.
 const REFERRER: &str = "referrer_host";
@@ -44,7 +43,7 @@ pub(super) async fn count(
     for name in CONTEXT {
         let mut text = Field::of("context", name)?.text();
         if name == REFERRER {
-            let is_source = origin::other_site().is_not_null();
+            let is_source = visits::other_site().is_not_null();
             text = when(is_source, text).end().map_err(QueryError::internal)?;
         }
         texts.push(text);

@@ -402,7 +402,7 @@ async fn packs_are_prepared_only_for_the_newest_events_that_fit() {
     let mut shop = Shop::of(add).await;
     let mut disk = disk_cache(&shop.cold.dir.path().join("states"));
     // Each hour has 1 440 product events, and this is shared by a hundred tenants.
-    disk.bytes_max = 2 * 100 * 40 * 2_000;
+    disk.bytes_max = 2 * 100 * 54 * 2_000;
     let files = Files::default().with_state_folder(disk, 1);
     shop.cold.lake = open_with(&shop.cold.dir, files).await;
     let engine = Engine::new(
