@@ -236,6 +236,6 @@ describe! {
     watershed_upkeep_seconds: histogram by job;
     /// Rounds in which this node failed to prepare the built-in views. The log has the first cause.
     watershed_views_failures_total: counter;
-    /// This node has prepared the built-in views for the files that were settled before this Unix time.
+    /// This node has prepared the built-in views for the files of the last month that were settled before this Unix time.
     watershed_views_prepared_timestamp_seconds: gauge;
 }

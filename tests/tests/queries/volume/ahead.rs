@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::shop::{FLUSHING, Shop, Visit};
+use super::shop::{FLUSHING, Shop, Visit, time};
 
 #[tokio::test]
 async fn unreadable_file_counts_as_failed_rounds_until_it_is_back() {
@@ -41,4 +41,27 @@ async fn unreadable_file_counts_as_failed_rounds_until_it_is_back() {
         counts.push(failures());
     }
     assert!(counts[1] <= counts[0], "a successful round has counted");
+}
+
+#[tokio::test]
+async fn maintenance_also_prepares_imported_history() {
+    const HOURS_AGO: i64 = 60 * 24;
+    let shop = Shop::new(4_096, &[FLUSHING, "lake.prepared_events=100"]);
+    let mut pace = tokio::time::interval(Duration::from_millis(200));
+    for hours in [0..1, HOURS_AGO..HOURS_AGO + 1] {
+        shop.store_settled(shop.visits(hours).iter().flat_map(Visit::events).collect())
+            .await;
+        let settled_s = chrono::Utc::now().timestamp_micros() as f64 / 1e6;
+        shop.run(&["lake", "maintain"]);
+        while (shop.server).metric("watershed_views_prepared_timestamp_seconds") <= settled_s {
+            pace.tick().await;
+        }
+    }
+    let old = shop.visits(HOURS_AGO..HOURS_AGO + 1);
+    let (from, to) = (time(old[old.len() - 1].at_s), time(old[0].at_s));
+    let decoded = || shop.server.metric("watershed_query_rows_decoded_total");
+    let request = format!(r#"/v1/analytics/sessions {{"from": "{from}", "to": "{to}"}}"#);
+    let before = decoded();
+    assert_eq!(shop.json(&request)["points"][0]["sessions"], old.len());
+    assert!(decoded() <= before, "{} rows", decoded() - before);
 }
