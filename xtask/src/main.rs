@@ -1,5 +1,7 @@
 //! Development tasks: lints, tests and packages.
 
+#[cfg(test)]
+mod client;
 mod dist;
 mod javascript;
 #[cfg(test)]

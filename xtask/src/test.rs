@@ -6,7 +6,7 @@ mod features;
 #[cfg(test)]
 mod names;
 mod prerequisites;
-mod releases;
+pub(crate) mod releases;
 pub(crate) mod rotation;
 
 use std::collections::BTreeSet;

@@ -7,7 +7,7 @@ use std::process::Command;
 use super::prerequisites::Prerequisite;
 use crate::prepare;
 
-const COMMITS: [&str; 5] = ["0ec39cf", "6210f52", "6d4bc65", "7679caa", "0866123"];
+pub(crate) const COMMITS: [&str; 5] = ["0ec39cf", "6210f52", "6d4bc65", "7679caa", "0866123"];
 const NEED_BINARIES: &str = "(test(#operations::rolling::*)
     - test(=operations::rolling::long::secret_and_tls_are_rolled_out_without_an_outage))
     | test(=reading::error_statuses::upgrade_keeps_statuses_and_links_and_finds_no_new_error)
@@ -72,21 +72,26 @@ pub(super) fn provide(
     Ok([binaries].into_iter().chain(sample).collect())
 }
 
-fn build(root: &Path, commit: &str, file: &Path) -> anyhow::Result<()> {
-    file.parent().map(fs::create_dir_all).transpose()?;
-    // Outside the checkout, whose workspace Cargo would find otherwise.
-    let work = tempfile::tempdir()?;
+/// Puts the source of a commit into a folder.
+pub(crate) fn unpack(root: &Path, commit: &str, folder: &Path) -> anyhow::Result<()> {
     prepare::run(
         Command::new("git")
             .args(["archive", commit, "--output"])
-            .arg(work.path().join("source.tar"))
+            .arg(folder.join("source.tar"))
             .current_dir(root),
     )?;
     prepare::run(
         Command::new("tar")
             .args(["-xf", "source.tar"])
-            .current_dir(&work),
-    )?;
+            .current_dir(folder),
+    )
+}
+
+fn build(root: &Path, commit: &str, file: &Path) -> anyhow::Result<()> {
+    file.parent().map(fs::create_dir_all).transpose()?;
+    // Outside the checkout, whose workspace Cargo would find otherwise.
+    let work = tempfile::tempdir()?;
+    unpack(root, commit, work.path())?;
     prepare::run(
         crate::without_lints()
             .args(["build", "--locked", "--target-dir", "target"])
