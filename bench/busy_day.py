@@ -104,6 +104,13 @@ def measure_scan(options: argparse.Namespace, day: Report) -> float | None:
     return scan_s
 
 
+def compared(runs: list[Report], other: Report) -> list[Report]:
+    """The runs and then the other's, with a verdict in place of their figures."""
+    if "figures" in runs[0] and "figures" in other:
+        runs[0]["check"] = "equal" if runs[0]["figures"] == other["figures"] else "DIFFERENT"
+    return [{name: value for name, value in run.items() if name != "figures"} for run in [*runs, other]]
+
+
 def print_row(case: Case, runs: list[Report], other: Report, scan_s: float | None) -> None:
     def seconds(run: Report, name: str = "cpu_s") -> str:
         return f"{run[name]:.3f}" if name in run else "-"
@@ -113,8 +120,6 @@ def print_row(case: Case, runs: list[Report], other: Report, scan_s: float | Non
 
     first, again, last = runs[0], runs[1] if runs[1:] else {}, runs[-1]
     notes = list(dict.fromkeys(run.get("check") or run["error"] for run in runs))
-    if "figures" in first and "figures" in other:
-        notes.append("equal" if first["figures"] == other["figures"] else "DIFFERENT")
     if runs[2:]:
         notes.append(f"after the deletion: {seconds(last)}")
     if "error" in other:
@@ -193,9 +198,10 @@ def run(options: argparse.Namespace) -> None:
         others = {case.name: measure_other(options, case, day) for case in selected}
     for binary in options.binaries:
         print(f"\n{binary}")
-        for case, runs in measure_all(options, binary, day, selected):
-            print_row(case, runs, others.get(case.name, {}), scan_s)
-            rows.append({"binary": binary, "case": case.name, "kind": case.kind, "runs": runs, "other": others.get(case.name)})
+        for case, measured in measure_all(options, binary, day, selected):
+            *runs, other = compared(measured, others.get(case.name, {}))
+            print_row(case, runs, other, scan_s)
+            rows.append({"binary": binary, "case": case.name, "kind": case.kind, "runs": runs, "other": other})
             if options.json:
                 options.json.write_text(json.dumps({"day": about, "scan_s": scan_s, "rows": rows}, indent=2))
     for name in ["node", "prepared"]:

@@ -47,8 +47,8 @@ def table(head: str, rows: Iterable[Sequence[Cell]]) -> str:
     return "\n".join([f"| {head} |", "|---" * len(head.split("|")) + "|", *(f"| {line} |" for line in lines)])
 
 
-def machine(results: Json) -> str:
-    return "{cores} cores ({cpu}) with {memory_gib} GiB".format_map(results["origin"])
+def machine(part: Json) -> str:
+    return "{cores} cores ({cpu}) with {memory_gib} GiB".format_map(part["origin"])
 
 
 def cases(report: Json) -> list[Json]:
@@ -62,7 +62,7 @@ def cases(report: Json) -> list[Json]:
 def fault(case: Json) -> str:
     if "error" in case:
         return f"fails with {case['status']}"
-    return "" if case["check"] in ("ok", "cause first") else str(case["check"])
+    return "" if case["check"] in ("ok", "equal", "cause first") else str(case["check"])
 
 
 def is_compared(case: Json) -> bool:
@@ -94,14 +94,19 @@ def headline(results: Json) -> str:
     }
     rows = ([text, day[name]["cpu_s"], day[name]["peer"]["cpu_s"]] for name, text in names.items())
     return (
-        f"On {machine(results)}, a node takes a burst of {rounded(results['spans']['records_per_second'])} spans or "
+        f"On {machine(results['parts']['spans'])}, a node takes a burst of {rounded(results['spans']['records_per_second'])} spans or "
         f"{rounded(results['logs']['records_per_second'])} log records a second, and acknowledges each request after an fsync.\n\n"
     ) + table("CPU seconds over a day of 100 million events | Watershed | ClickHouse", rows)
 
 
 @block
 def origin(results: Json) -> str:
-    return f"All figures are from one run of one binary: version {results['origin']['version']}, on {machine(results)}."
+    names: dict[tuple[str, ...], list[str]] = {}
+    for name, part in results["parts"].items():
+        source = (part["origin"]["version"], part["origin"].get("commit", "see below"), machine(part))
+        names.setdefault(source, []).append(f"`{name}`" + (f" (the last of {part['runs']} runs)" if part.get("runs", 1) > 1 else ""))
+    rows = ([*source, ", ".join(own)] for source, own in sorted(names.items(), reverse=True))
+    return table("version | commit | machine | results", rows)
 
 
 @block

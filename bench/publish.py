@@ -2,9 +2,8 @@
 
     python bench/publish.py [--check]
 
-It fails if the results are of several binaries or machines, if a block of `figures.py` does not appear
-exactly once, or if a page has a CPU time outside a block. With `--check` it writes nothing, and also
-fails if a page differs from the results.
+It fails if a block of `figures.py` does not appear exactly once, or if a page has a CPU time outside
+a block. With `--check` it writes nothing, and also fails if a page differs from the results.
 """
 
 import argparse
@@ -24,12 +23,9 @@ OF_OTHER_PROGRAMS = {"docs/internals/decisions/parquet-encodings.md"}
 
 
 def load() -> Json:
-    """The result of each part by its name, and their `origin`."""
+    """The result of each part by its name, and under `parts` their whole files."""
     parts = {path.stem: json.loads(path.read_text()) for path in sorted(RESULTS.glob("*.json"))}
-    origin = parts["day"]["origin"]
-    if others := [name for name, part in parts.items() if part["origin"] != origin]:
-        sys.exit(f"these results have another binary or machine than `day`: {', '.join(others)}; finish bench/run.py")
-    return {name: part["result"] for name, part in parts.items()} | {"origin": origin}
+    return {name: part["result"] for name, part in parts.items()} | {"parts": parts}
 
 
 def main(check: bool) -> None:

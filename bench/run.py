@@ -1,4 +1,4 @@
-"""Measures all published figures with one binary, keeps them in `bench/results`, and writes them into the pages.
+"""Measures the published figures, keeps them in `bench/results`, and writes them into the pages.
 
     python bench/run.py BINARY FOLDER [PART ...]
 
@@ -26,9 +26,11 @@ NO_ARCHIVING = "--set=archive_rows=100000000 --set=flush_interval=1h --set=archi
 DAYS = {
     "day": "busy_day.py {kept}/day {binary} --events=100000000 --compare --as-stored --json={json}",
     "pods": "busy_day.py {kept}/pods {binary} --series=200000 --compare --as-stored --json={json}",
+    "quarter": "busy_day.py {kept}/quarter {binary} --product --compare --as-stored --json={json}",
+    "year": "busy_day.py {kept}/year {binary} --product --hours=8736 --events=50000000 --set=memory_budget=1GiB --compare --as-stored --json={json}",
 }
 # A quick case of each day, to store it.
-FIRST_CASES = {"day": "events", "pods": "jobs"}
+FIRST_CASES = {"day": "events", "pods": "jobs", "quarter": "signups", "year": "signups"}
 # Only their counts are published, so they run together while the days are stored.
 COUNTED = {
     "aged": "aged.py {binary} {target}/debug/examples/aged {work} 4",
@@ -42,6 +44,7 @@ TIMED = DAYS | {
     "hot": "{binary} bench ingest --seconds=5 " + NO_ARCHIVING,
     "cluster": "{binary} bench cluster ingest --seconds=15",
     "tail": "{binary} bench tail",
+    "fan-out": "fan_out.py {binary} --only own topic",
     "query": "{binary} bench query --events=1000000",
     "scaling": "scaling.py {binary} --etcd={target}/foreign/kubernetes/bin/etcd --rounds=1 --events=5000000 --only=^(?!saturated)",
     "saturation": "scaling.py {binary} --rounds=1 --only=^saturated",
@@ -55,7 +58,20 @@ TIMED = DAYS | {
     "typescript": "typescript.mjs --client={target}/foreign/worker/examples/worker --peers={target}/foreign/node",
 }
 PARTS = COUNTED | TIMED
+SOURCES = ["Cargo.toml", "Cargo.lock", "clients", "console", "crates", "proto"]
 INTERPRETERS = {".py": sys.executable, ".mjs": "node"}
+
+
+def commit_of(binary: Path) -> str:
+    """The last commit that changed the program. Exits if the binary cannot be its build."""
+
+    def git(*arguments: str) -> str:
+        return subprocess.check_output(["git", *arguments, "--", *SOURCES], cwd=publish.ROOT, text=True)
+
+    commit, time_s = git("log", "-1", "--format=%h %at").split()
+    if git("status", "--porcelain") or binary.stat().st_mtime < int(time_s):
+        sys.exit(f"{binary} is not the build of {commit}; commit all changes of the program, and build it again")
+    return commit
 
 
 def describe(binary: Path) -> Json:
@@ -64,6 +80,7 @@ def describe(binary: Path) -> Json:
         digest = hashlib.file_digest(file, "sha256").hexdigest()
     return {
         "version": subprocess.check_output([binary, "--version"], text=True).split()[1],
+        "commit": commit_of(binary),
         "sha256": digest,
         "cpu": next(iter(re.findall(r"model name\s*: (.*)", Path("/proc/cpuinfo").read_text())), os.uname().machine),
         "cores": os.cpu_count(),
@@ -104,8 +121,10 @@ class Run:
     def measure(self, name: str) -> bool:
         if (text := self.execute(name, PARTS[name])) is None:
             return False
-        part = {"origin": self.origin, "command": PARTS[name], "result": json.loads(text)}
-        (publish.RESULTS / f"{name}.json").write_text(json.dumps(part, indent=1) + "\n")
+        path = publish.RESULTS / f"{name}.json"
+        runs = json.loads(path.read_text())["runs"] + 1 if self.has(name) else 1
+        part = {"origin": self.origin, "runs": runs, "command": PARTS[name], "result": json.loads(text)}
+        path.write_text(json.dumps(part, indent=1) + "\n")
         return True
 
 
@@ -121,9 +140,9 @@ def main(binary: Path, folder: Path, parts: list[str]) -> None:
             pool.submit(run.execute, f"store-{name}", f"{DAYS[name]} --only={FIRST_CASES[name]}")
         succeeded = list(pool.map(run.measure, COUNTED.keys() & names))
     succeeded += [run.measure(name) for name in names if name in TIMED]
-    if not all(succeeded) or not all(map(run.has, PARTS)):
-        sys.exit("some parts have failed or are left, so the pages are unchanged")
     publish.main(check=False)
+    if not all(succeeded):
+        sys.exit("some parts have failed, and keep their earlier results")
 
 
 if __name__ == "__main__":
