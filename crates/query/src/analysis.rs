@@ -13,10 +13,10 @@ pub mod range;
 pub mod run;
 pub mod source;
 pub mod timelines;
-pub mod visits;
 
 pub use crate::computed::Needs;
 pub use crate::computed::row::{is_identity_call, is_product_event};
+pub use crate::computed::visits;
 pub use crate::functions::arena::Texts;
 pub use crate::functions::calendar::{ByTime, Calendar, Grain};
 pub use crate::functions::percentile::{Percentile, percentile};

@@ -14,6 +14,7 @@ mod person_table;
 mod read_links;
 pub(crate) mod reading;
 pub(crate) mod row;
+pub mod visits;
 
 use std::sync::Arc;
 

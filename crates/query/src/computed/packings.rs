@@ -18,7 +18,7 @@ use watershed_schema::{Column, TenantId};
 use super::read_links::Kind;
 use super::row::{PRODUCT_TYPES, has_product_type};
 use super::{column, is_call};
-use crate::analysis::visits;
+use crate::computed::visits;
 use crate::functions::IS_CRAWLER;
 use crate::hot::TIER;
 use crate::packs::Pack;

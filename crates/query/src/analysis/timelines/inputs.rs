@@ -13,12 +13,12 @@ use datafusion::prelude::{col, lit};
 use watershed_schema::{Column, EventType};
 
 use super::{Range, Selection, Source, Step, bits};
-use crate::analysis::visits;
 use crate::computed::NAMES;
 use crate::computed::dimensions::of_dimensions;
 use crate::computed::packings::{DIMENSIONS, Packing, has_id, no_text};
 use crate::computed::reading::{Input, Meaning};
 use crate::computed::row::{PRODUCT_TYPES, has_product_type};
+use crate::computed::visits;
 use crate::hot::TIER;
 use crate::timelines::Wanted;
 use crate::{Optimization, runtime};

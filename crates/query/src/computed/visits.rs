@@ -1,4 +1,8 @@
 //! The texts that reports of visits need of each event. They have prepared packs.
+#![expect(
+    clippy::missing_errors_doc,
+    reason = "only building a `CASE` can fail, which no request causes"
+)]
 
 use arrow::datatypes::DataType;
 use datafusion::common::Result;
