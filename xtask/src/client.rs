@@ -14,7 +14,7 @@ use crate::{prepare, root, without_lints};
 /// The client exports all of the second.
 const CRATES: [&str; 2] = ["watershed_client", "watershed_schema"];
 /// Items that 0.1.4 already lacked: those of the nodes' own messages, and traits that prost derives only for some fields.
-const LOST: &str = r"(?x) Peer(Doomed|Upkeep) | sampling_threshold | Rows::said | enum\ Value<
+const LOST: &str = r"(?x) Peer(Doomed|Upkeep) | sampling_threshold | Rows::said | enum\ Value< # tidy: allow
     | (Copy|Eq|Hash)\ for\ (Archived|ControlCommand|CountRowsToDeleteResponse|RecentIds|RetentionPreview|RulePreview|StoredPolicy)$
     | (ControlCommand|RecentIds|RetentionPreview|RulePreview|StoredPolicy)::hash<";
 
