@@ -73,14 +73,16 @@ def loses(case: Json) -> bool:
     return is_compared(case) and (bool(fault(case)) or case["cpu_s"] > case["peer"]["cpu_s"])
 
 
-def case_table(selected: Iterable[Json], peer: str) -> str:
-    def row(case: Json) -> list[Cell]:
-        other_s = case["peer"].get("cpu_s", "fails" if case["peer"] else "")
-        verdict = f"**{fault(case)}**" if fault(case) else ratio(case["cpu_s"], other_s) if is_compared(case) else ""
-        again_s = next(("fails" if "error" in run else run["cpu_s"] for run in case["again"]), "")
-        return [f"`{case['name']}`", case["cpu_s"], again_s, other_s, verdict]
+def case_cells(case: Json) -> list[Cell]:
+    other_s = case["peer"].get("cpu_s", "fails" if case["peer"] else "")
+    verdict = f"**{fault(case)}**" if fault(case) else ratio(case["cpu_s"], other_s) if is_compared(case) else ""
+    again_s = next(("fails" if "error" in run else run["cpu_s"] for run in case["again"]), "")
+    return [case["cpu_s"], again_s, other_s, verdict]
 
-    return table(f"case | first, CPU s | again | {peer}, first | ratio", map(row, selected))
+
+def case_table(selected: Iterable[Json], peer: str) -> str:
+    rows = ([f"`{case['name']}`", *case_cells(case)] for case in selected)
+    return table(f"case | first, CPU s | again | {peer}, first | ratio", rows)
 
 
 @block
@@ -136,6 +138,30 @@ def day_losses(results: Json) -> str:
 @block
 def pods(results: Json) -> str:
     return case_table(cases(results["pods"]), "VictoriaMetrics")
+
+
+@block
+def product(results: Json) -> str:
+    both = zip(cases(results["quarter"]), cases(results["year"]), strict=True)
+    rows = ([f"`{quarter['name']}`", *case_cells(quarter), *case_cells(year)] for quarter, year in both)
+    head = "CPU s | quarter, first | again | ClickHouse | ratio | year, first | again | ClickHouse | ratio"
+    longest_s, most_mib = (max(case[key] for case in cases(results["year"])) for key in ("wall_s", "peak_mib"))
+    return f"{table(head, rows)}\n\nOver the year, the first runs answer within {rounded(longest_s)} s, in at most {rounded(most_mib)} MiB."
+
+
+@block
+def fan_out(results: Json) -> str:
+    delivery, own = results["fan-out"]["topic"]["cpu_us_per_delivery"], results["fan-out"]["own"]["cpu_ms_per_event"]
+
+    def row(name: str, text: str) -> list[Cell]:
+        return [text, *(delivery[server][name] for server in ("ws", "grpc", "nats")), ratio(delivery["ws"][name], delivery["nats"][name])]
+
+    head = "µs of CPU for each delivery | WebSocket | gRPC | NATS | WebSocket, ratio"
+    return (
+        f"{table(head, [row('alone', 'single events'), row('in_batches', 'batches of 100')])}\n\n"
+        f"If each WebSocket follows its own user, an event takes {rounded(own['user_ws'])} ms in all, "
+        f"and {rounded(own['without_subscribers'])} ms without subscribers."
+    )
 
 
 @block
