@@ -13,8 +13,9 @@ use crate::{prepare, root, without_lints};
 
 /// The client exports all of the second.
 const CRATES: [&str; 2] = ["watershed_client", "watershed_schema"];
-/// Items that 0.1.4 already lacked: those of the nodes' own messages, and traits that prost derives only for some fields.
-const LOST: &str = r"(?x) Peer(Doomed|Upkeep) | sampling_threshold | Rows::said | enum\ Value< # tidy: allow
+/// Items that 0.1.4 had already removed or changed, by their released names: two messages between nodes,
+/// a function, a field of an error, an enum, and traits that prost derives only for some fields.
+const REMOVED: &str = r"(?x) Peer(Doomed|Upkeep) | sampling_threshold | Rows::said | enum\ Value< # tidy: allow
     | (Copy|Eq|Hash)\ for\ (Archived|ControlCommand|CountRowsToDeleteResponse|RecentIds|RetentionPreview|RulePreview|StoredPolicy)$
     | (ControlCommand|RecentIds|RetentionPreview|RulePreview|StoredPolicy)::hash<";
 
@@ -162,9 +163,9 @@ fn compare_with(commit: &str) {
     let release = tempfile::tempdir().unwrap();
     unpack(&root(), commit, release.path()).unwrap();
     let (today, program) = (Program::of(&root()), Program::of(release.path()));
-    let (old, lost) = (program.items(), Regex::new(LOST).unwrap());
+    let (old, removed) = (program.items(), Regex::new(REMOVED).unwrap());
     let mut found = breaks(&old, &today.items());
-    found.retain(|item| !lost.is_match(item));
+    found.retain(|item| !removed.is_match(item));
     assert!(found.is_empty(), "{found:#?}");
 
     let libraries = program.libraries(&old);
