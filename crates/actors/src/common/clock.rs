@@ -17,17 +17,18 @@ pub use trust::{Clock, ClockDoubt};
 /// Clocks that differ by no more than this agree.
 const TOLERANCE_US: i64 = 60_000_000;
 
-/// The time of the other clocks that agree with each other, if they are more than half of all.
-static MAJORITY: RwLock<Option<Anchor>> = RwLock::new(None);
+/// The time that outvotes this machine's clock: that of other clocks or, until the first comparison,
+/// of the last run.
+static OUTVOTING: RwLock<Option<Anchor>> = RwLock::new(None);
 
 /// Microseconds since the epoch: by this machine's clock, or by the others if they outvote it.
 #[must_use]
 pub fn now_us() -> i64 {
-    let (wall_us, majority) = (wall_us(), *MAJORITY.read());
+    let (wall_us, theirs) = (wall_us(), *OUTVOTING.read());
     let differs = |theirs_us: &i64| !agree(*theirs_us, wall_us);
     // The first comparison reads no file.
-    let majority = majority.filter(|anchor| differs(&anchor.without_sleep_us()));
-    let theirs_us = majority.map(Anchor::expected_us);
+    let theirs = theirs.filter(|anchor| differs(&anchor.without_sleep_us()));
+    let theirs_us = theirs.map(Anchor::expected_us);
     theirs_us.filter(differs).unwrap_or(wall_us)
 }
 

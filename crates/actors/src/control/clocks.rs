@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::future::join_all;
 use ractor::ActorProcessingErr;
+use watershed_schema::NodeId;
 
 use crate::Method;
 use crate::common::clock::PeerTime;
@@ -18,17 +19,44 @@ pub(crate) const ONLY_CLOCK: &[u8] = b"clock";
 /// Also the largest error of a comparison.
 const DEADLINE: Duration = Duration::from_secs(3);
 
-pub(crate) struct Clocks(pub(crate) ControlHandle);
+/// The time between comparisons with the same nodes.
+const INTERVAL: Duration = Duration::from_secs(5);
+
+pub(crate) struct Clocks {
+    control: ControlHandle,
+    /// The start of the last comparison, and the nodes that were reachable then.
+    last: Option<(Instant, Vec<NodeId>)>,
+}
+
+impl Clocks {
+    pub(crate) fn new(control: ControlHandle) -> Self {
+        let last = None;
+        Self { control, last }
+    }
+
+    /// A node that has become reachable is asked at once: it may make a quorum, and writes are dated from then.
+    fn is_due(&self, reachable: &[NodeId]) -> bool {
+        self.last.as_ref().is_none_or(|(at, asked)| {
+            at.elapsed() >= INTERVAL || reachable.iter().any(|id| !asked.contains(id))
+        })
+    }
+}
 
 impl Tick for Clocks {
     const NAME: &str = "clocks";
-    const EVERY: Duration = Duration::from_secs(5);
+    const EVERY: Duration = Duration::from_millis(250);
 
     async fn tick(&mut self) -> Result<(), ActorProcessingErr> {
-        let (control, view) = (&self.0, &self.0.view());
+        let (control, view) = (&self.control, &self.control.view());
         let route = control.route();
         let others = view.current_nodes().map(|(id, _)| id);
         let others = Vec::from_iter(others.filter(|id| *id != route.me));
+        let reachable = others.iter().copied().filter(|id| route.is_reachable(*id));
+        let reachable = Vec::from_iter(reachable);
+        if !self.is_due(&reachable) {
+            return Ok(());
+        }
+        self.last = Some((Instant::now(), reachable.clone()));
         let request = |id| async move {
             let (sent, body) = (Instant::now(), Bytes::from_static(ONLY_CLOCK));
             let response = route.request_node(id, Method::Replicas, body, DEADLINE);
@@ -37,8 +65,7 @@ impl Tick for Clocks {
             let time = |report| PeerTime::new(view.node_name(id), report);
             Some((id, response.clock.map(time)))
         };
-        let reachable = others.iter().copied().filter(|id| route.is_reachable(*id));
-        let responses = join_all(Vec::from_iter(reachable.map(request))).await;
+        let responses = join_all(Vec::from_iter(reachable.into_iter().map(request))).await;
         let is_complete = responses.is_empty() || responses.iter().any(Option::is_some);
         let responses = BTreeMap::from_iter(responses.into_iter().flatten());
         let silent = others.into_iter().filter(|id| !responses.contains_key(id));

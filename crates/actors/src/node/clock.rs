@@ -22,7 +22,8 @@ pub(super) async fn start(
     if let Some(lake) = lake {
         lake.set_clock(move || clock.cautious_us() / 1_000);
     }
-    let clocks = Clocks(control.clone()).start(supervisor.clone()).await?;
+    let clocks = Clocks::new(control.clone());
+    let clocks = clocks.start(supervisor.clone()).await?;
     // Retention waits for the first comparison.
     clocks.cast(Now).ok();
     Ok(clocks)

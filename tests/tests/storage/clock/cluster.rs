@@ -8,6 +8,8 @@ use watershed_tests::released;
 use super::*;
 
 const OFFSET: &str = "TEST_CLOCK_OFFSET";
+const OF_TODAY: &str =
+    "events WHERE ingested_at BETWEEN now() - INTERVAL '1 day' AND now() + INTERVAL '1 day'";
 
 /// Three nodes of a program, each with a clock of its own.
 async fn three(program: &Path, dir: &Path) -> (Cluster, [Clock; 3]) {
@@ -57,9 +59,7 @@ async fn one_wrong_clock_is_reported_and_outvoted_and_a_common_jump_is_held() {
         }
     }
     maintain(nodes[0]).await;
-    let of_today =
-        "events WHERE ingested_at BETWEEN now() - INTERVAL '1 day' AND now() + INTERVAL '1 day'";
-    assert_eq!(count(nodes[0], of_today).await, 40);
+    assert_eq!(count(nodes[0], OF_TODAY).await, 40);
 
     for clock in &clocks {
         clock.set_offset_seconds(YEAR).unwrap();
@@ -71,6 +71,28 @@ async fn one_wrong_clock_is_reported_and_outvoted_and_a_common_jump_is_held() {
     assert_eq!(count(nodes[0], "events").await, 40);
     confirm(0, nodes[follower], &with(&clocks[0], &[]));
     until_count(nodes[0], "events", 0).await;
+}
+
+/// An event that a node takes for one from the future gets its arrival time, by which retention deletes it.
+#[tokio::test(flavor = "multi_thread")]
+async fn clock_that_goes_back_dates_nothing_while_a_third_node_is_down() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut cluster, clocks) = three(&watershed_tests::binary(), dir.path()).await;
+    clocks[2].set_offset_seconds(5 * MINUTE).unwrap();
+    until_readyz(cluster.node(0), "5 minutes").await;
+    cluster.kill(2);
+    // The doubt ends with the first comparison without that node.
+    until_trusted(cluster.node(0)).await;
+    clocks[0].set_offset_seconds(-YEAR).unwrap();
+    track(cluster.node(0), 0..10).await;
+    until_readyz(cluster.node(1), "365 days").await;
+    track(cluster.node(0), 10..20).await;
+    cluster.kill(0);
+    cluster.start_these(&[0]);
+    track(cluster.node(0), 20..30).await;
+    clocks[0].set_offset_seconds(0).unwrap();
+    until_trusted(cluster.node(1)).await;
+    assert_eq!(count(cluster.node(1), OF_TODAY).await, 30);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -74,13 +74,17 @@ impl Readings {
             && (has_gone_back || self.has_jumped() && !self.is_unconfirmed())
     }
 
-    /// The time of other clocks that agree with each other, if they are more than half of all.
-    pub(super) fn majority_us(&self) -> Option<i64> {
-        let times = || self.witnesses.iter().map(|one| one.time_us);
-        times().find(|time_us| {
-            let same = times().filter(|other_us| agree(*other_us, *time_us));
-            same.count() * 2 > self.witnesses.len() + 1
-        })
+    /// The time to date things by, unless only this clock shows it: that of more than half of all
+    /// clocks. Without a majority it is the nearest to the time in use, so that a jump never wins a tie.
+    pub(super) fn elected_us(&self, used_us: i64) -> Option<i64> {
+        let others = || self.witnesses.iter().map(|one| one.time_us);
+        let all = || others().chain([self.wall_us]);
+        let is_minority = |time_us| {
+            let same = all().filter(|other_us| agree(*other_us, time_us));
+            same.count() * 2 <= all().count()
+        };
+        let best_us = all().min_by_key(|us| (is_minority(*us), us.abs_diff(used_us)))?;
+        others().any(|us| agree(us, best_us)).then_some(best_us)
     }
 
     /// The median of the clocks, of two the earlier, without a jump that is not confirmed.
@@ -169,9 +173,9 @@ mod tests {
     }
 
     #[test]
-    fn any_difference_is_a_doubt_and_only_a_majority_outvotes() {
+    fn any_difference_is_a_doubt() {
         let near = readings(TOLERANCE_US, &[(0, true), (0, false)]);
-        assert_eq!((doubt(&near).as_str(), near.majority_us()), ("", Some(NOW)));
+        assert_eq!(doubt(&near), "");
         assert_eq!(near.cautious_us(), near.wall_us);
         for (own_us, text) in [
             (5 * MINUTE_US, "is 5 minutes ahead of node 2 and 5 minutes"),
@@ -179,15 +183,36 @@ mod tests {
         ] {
             let wrong = readings(own_us, &[(0, true), (0, true)]);
             assert!(doubt(&wrong).contains(text), "{}", doubt(&wrong));
-            assert_eq!((wrong.majority_us(), wrong.cautious_us()), (Some(NOW), NOW));
+            assert_eq!(wrong.cautious_us(), NOW);
             assert_eq!((wrong.offset_us(), wrong.is_new_start()), (own_us, false));
             let right = readings(0, &[(0, true), (own_us, true)]);
             assert!(doubt(&right).contains("node 3, limit 1 minute"));
-            assert_eq!((right.majority_us(), right.cautious_us()), (None, NOW));
+            assert_eq!(right.cautious_us(), NOW);
         }
         let of_two = readings(120 * MINUTE_US, &[(0, false)]);
         assert!(doubt(&of_two).contains("2 hours ahead of"));
-        assert_eq!((of_two.majority_us(), of_two.cautious_us()), (None, NOW));
+        assert_eq!(of_two.cautious_us(), NOW);
+    }
+
+    #[test]
+    fn majority_outvotes_and_a_jump_wins_no_tie() {
+        let elected = |own_us, others: &[i64], used_us| {
+            let others = Vec::from_iter(others.iter().map(|us| (*us, true)));
+            let elected_us = readings(own_us, &others).elected_us(NOW + used_us);
+            elected_us.map(|us| us - NOW)
+        };
+        for wrong in [YEAR, -YEAR, 5 * MINUTE_US] {
+            for used_us in [0, wrong] {
+                assert_eq!(elected(wrong, &[0, 0], used_us), Some(0));
+                assert_eq!(elected(0, &[0, wrong], used_us), Some(0));
+                assert_eq!(elected(0, &[0], used_us), Some(0), "for the next jump");
+                assert_eq!(elected(wrong, &[], used_us), None);
+            }
+            assert_eq!(elected(wrong, &[0], 0), Some(0));
+            assert_eq!(elected(0, &[wrong], 0), None);
+            assert_eq!(elected(wrong, &[0, -wrong], 0), Some(0));
+        }
+        assert_eq!(elected(-YEAR, &[0], -3 * DAY_US), Some(0), "after a stop");
     }
 
     #[test]

@@ -12,7 +12,7 @@ use watershed_schema::NodeId;
 use watershed_schema::proto::PeerClock;
 
 use super::readings::{LastRun, Readings, Witness};
-use super::{Anchor, MAJORITY, agree, steady_us, wall_us};
+use super::{Anchor, OUTVOTING, agree, now_us, steady_us, wall_us};
 
 /// The reason why nothing may be destroyed by its age now.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -84,12 +84,21 @@ impl Clock {
     #[must_use]
     pub fn offline(last: Option<LastRun>) -> Self {
         let clock = Self::default();
-        clock.resume("this node".to_owned(), last);
+        clock.watch("this node".to_owned(), last);
         clock
     }
 
-    /// Begins to watch the clock. Without a last run, its time is believed.
+    /// Takes up a node's time. Until the first comparison, nothing is dated before its last run.
     pub(crate) fn resume(&self, me: String, last: Option<LastRun>) {
+        let last_us = last.map(|last| last.trusted_us);
+        if let Some(last_us) = last_us.filter(|last_us| *last_us > wall_us()) {
+            *OUTVOTING.write() = Some(Anchor::at(last_us));
+        }
+        self.watch(me, last);
+    }
+
+    /// Begins to watch the clock. Without a last run, its time is believed.
+    fn watch(&self, me: String, last: Option<LastRun>) {
         let (wall_us, mut state) = (wall_us(), self.0.lock());
         let expected_us = last.map_or(wall_us, |last| last.expected_us(wall_us));
         (state.me, state.anchor) = (me, Some(Anchor::at(expected_us)));
@@ -189,6 +198,9 @@ impl Clock {
         if readings.is_new_start() {
             state.anchor = Some(Anchor::at(readings.wall_us));
         }
-        *MAJORITY.write() = readings.majority_us().map(Anchor::at);
+        if !readings.witnesses.is_empty() || silent.is_empty() {
+            let elected_us = readings.elected_us(now_us());
+            *OUTVOTING.write() = elected_us.map(Anchor::at);
+        }
     }
 }
