@@ -126,7 +126,8 @@ async fn each_kind_fires_and_resolves() {
     send(&node.client, &Vec::from_iter(events)).await;
     node.apply(&group("kinds", &rules())).await;
 
-    let cycle_ms = start_ms + ((now_ms() - start_ms) / CYCLE_MS + 1) * CYCLE_MS;
+    // The events that were late count at their arrival, which must have left the window.
+    let cycle_ms = start_ms + ((now_ms() + 1000 - start_ms) / CYCLE_MS + 1) * CYCLE_MS;
     let mut cycle = Vec::new();
     until("a whole cycle", async || {
         cycle = transitions(&node.client).await;
