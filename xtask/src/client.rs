@@ -14,8 +14,8 @@ use crate::{prepare, root, without_lints};
 /// The client exports all of the second.
 const CRATES: [&str; 2] = ["watershed_client", "watershed_schema"];
 /// Items that 0.1.4 had already removed or changed, by their released names: two messages between nodes,
-/// a function, a field of an error, an enum, and traits that prost derives only for some fields.
-const REMOVED: &str = r"(?x) Peer(Doomed|Upkeep) | sampling_threshold | Rows::said | enum\ Value< # tidy: allow
+/// a field of an error, an enum, and traits that prost derives only for some fields.
+const REMOVED: &str = r"(?x) Peer(Doomed|Upkeep) | Rows::said | enum\ Value< # tidy: allow
     | (Copy|Eq|Hash)\ for\ (Archived|ControlCommand|CountRowsToDeleteResponse|RecentIds|RetentionPreview|RulePreview|StoredPolicy)$
     | (ControlCommand|RecentIds|RetentionPreview|RulePreview|StoredPolicy)::hash<";
 

@@ -44,7 +44,7 @@ pub use log::{EntryKind, LogRecord};
 pub use placeholders::Placeholders;
 pub use positions::Positions;
 pub use row::{ColumnSet, Projection, Row, Value, Walk};
-pub use sampling::TraceState;
+pub use sampling::{TraceState, sampling_threshold};
 pub use search::Search;
 pub use selection::Selection;
 pub use writer::{EventWriter, KeyValueWriter};

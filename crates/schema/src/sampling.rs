@@ -7,7 +7,7 @@
 //! not random, and neither are the ids that a sampler without thresholds has chosen. Elsewhere a hash
 //! of the id decides, and becomes the `rv`.
 //!
-//! **Invariant:** every state that is written here has a randomness of at least its threshold.
+//! **Invariant:** every state that [`TraceState`] writes has a randomness of at least its threshold.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -120,6 +120,13 @@ impl<'a> TraceState<'a> {
     }
 }
 
+/// The state for the spans of which this share is kept, such as `ot=th:c` for a quarter. The caller
+/// must have chosen them by their randomness; otherwise use [`TraceState::of_share`].
+#[must_use]
+pub fn sampling_threshold(share: f64) -> String {
+    TraceState::default().with(Some(threshold_of(share)), None)
+}
+
 fn threshold_of(share: f64) -> u64 {
     #[expect(
         clippy::cast_possible_truncation,
@@ -139,4 +146,10 @@ fn hash(key: &str) -> u64 {
 fn hashed(key: &str, threshold: u64) -> u64 {
     let below_top = (u128::from(hash(key)) * u128::from(ALL - threshold)) >> 56;
     ALL - 1 - u64::try_from(below_top).unwrap_or_default()
+}
+
+#[test]
+fn threshold_of_a_share_has_no_randomness() {
+    let states = [1.0, 0.25].map(sampling_threshold);
+    assert_eq!(states, ["ot=th:0", "ot=th:c"]);
 }
