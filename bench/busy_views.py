@@ -2,9 +2,10 @@
 
     python bench/busy_views.py FOLDER BINARY [--nodes 3] [--bucket] [--rate 2000]
 
-FOLDER has a day of busy_day.py. With --bucket or several nodes, a backup of it is restored into the
-delayed bucket. Prints the time of each view and the peak memory of each node, and fails if a view
-shows an error. Needs numpy, Node.js and `cargo xtask prepare --system`.
+FOLDER has a day of busy_day.py, or its months of a product: then only the views of analytics are opened.
+With --bucket or several nodes, a backup of it is restored into the delayed bucket. Prints the time of
+each view and the peak memory of each node, and fails if a view shows an error. Needs numpy, Node.js and
+`cargo xtask prepare --system`.
 """
 
 import argparse
@@ -16,21 +17,20 @@ import time
 from contextlib import ExitStack
 from pathlib import Path
 
-from busy import events, folder
+from busy import analytics, events, folder
 from busy.client import iso
 from node import Node, print_report
 
-SETTINGS = [*folder.SETTINGS, "memory_budget=1GiB"]
 TOUR_MAX_S = 3600
 
 
-def start(stack: ExitStack, options: argparse.Namespace) -> list[Node]:
+def start(stack: ExitStack, options: argparse.Namespace, settings: list[str]) -> list[Node]:
     binary, data = options.binary, options.folder / "node"
     folder.copy(options.folder / "kept", data)
     stack.callback(folder.remove, data)
     is_local = options.nodes == 1 and not options.bucket
     members = [(data, [])] if is_local else folder.move_to_bucket(stack, binary, data, options.nodes)
-    return folder.serve_all(stack, binary, members, SETTINGS)
+    return folder.serve_all(stack, binary, members, [*settings, "memory_budget=1GiB"])
 
 
 def main(options: argparse.Namespace) -> None:
@@ -38,10 +38,12 @@ def main(options: argparse.Namespace) -> None:
     day = json.loads((options.folder / "day.json").read_text())
     load, pause_s = events.Day(day["seed"] + 1, day["timed_ids"]), events.BATCH_EVENTS / options.rate
     with ExitStack() as stack:
-        nodes = start(stack, options)
+        nodes = start(stack, options, folder.settings_of(day))
         began, sent = time.time(), 0
-        known = {"trace": events.TRACE, "session": events.SESSION, "user": events.USER, "steps": events.STEPS}
+        known: dict[str, object] = {"trace": events.TRACE, "session": events.SESSION, "user": events.USER, "steps": events.STEPS}
         known |= {"http": nodes[0].url, "from": iso(day["from_s"]), "to": iso(began + TOUR_MAX_S)}
+        if day["product"]:
+            known |= {"steps": analytics.STEPS, "isProduct": True}
         command = ["node", str(Path(__file__).parents[1] / "tests/console/busy.mjs"), json.dumps(known)]
         tour = stack.enter_context(subprocess.Popen(command, env=os.environ | {"CONSOLE_DEADLINE_MS": "150000"}))
         stack.callback(tour.terminate)
