@@ -129,6 +129,14 @@ impl Pinned {
         snapshot.map_or(0, |snapshot| snapshot.sequence_number())
     }
 
+    /// The size of all its files, if the snapshot records it.
+    #[must_use]
+    pub fn bytes(&self) -> Option<u64> {
+        let snapshot = self.table.metadata().snapshot_by_id(self.snapshot_id?)?;
+        let totals = &snapshot.summary().additional_properties;
+        totals.get("total-files-size")?.parse().ok()
+    }
+
     /// The time of the table's last commit, or a later one.
     #[must_use]
     pub fn written_us(&self) -> i64 {

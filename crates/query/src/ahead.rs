@@ -29,7 +29,7 @@ const IDLE_CHECK: Duration = Duration::from_secs(1);
 const HURRIED_ROUNDS_MAX: u32 = 100;
 /// An aggregate that was used within this many intervals is left to its user.
 const IDLE_INTERVALS: u32 = 3;
-/// An older file starts no work for the built-in views.
+/// Older files are not listed in each round. Their total size shows a change.
 const SETTLED_AGE_US_MAX: i64 = 31 * DAY_US;
 
 /// The settled files of the last month. While it stays equal, the built-in views need no work.
@@ -39,7 +39,7 @@ pub struct Settled {
     pub events: u64,
     /// Their newest time that has passed.
     pub end_us: i64,
-    /// Of their names, and of the nodes that share them.
+    /// Of their names, of the size of all older files, and of the nodes that share them.
     hash: u64,
 }
 
@@ -114,12 +114,12 @@ impl WorkAhead {
             if table.states().state_bytes_max() == 0 {
                 break;
             }
-            for file in table
-                .files(&filter)
-                .await?
-                .iter()
-                .filter(|file| file.is_settled())
-            {
+            let files = table.files(&filter).await?;
+            let listed_bytes: u64 = files.iter().map(|file| file.size).sum();
+            if let Some(older_bytes) = table.bytes().and_then(|all| all.checked_sub(listed_bytes)) {
+                all.hash ^= xxh3_64(&(table.table_id() ^ u128::from(older_bytes)).to_le_bytes());
+            }
+            for file in files.iter().filter(|file| file.is_settled()) {
                 let last_us = file.statistics.times_us().map(|(_, last)| last);
                 all.end_us = all
                     .end_us

@@ -30,9 +30,7 @@ impl Service {
         let (mut was_failing, mut is_behind) = (false, false);
         loop {
             if !(is_behind && work.is_idle()) {
-                let request = tokio::time::timeout(interval, self.ahead.notified()).await;
-                // Maintenance may have rewritten only files that are too old to start a round.
-                done = done.filter(|_| request.is_err());
+                drop(tokio::time::timeout(interval, self.ahead.notified()).await);
             }
             let start_us = now_us();
             let round = self.prepare_views(&mut work, done, events_min).await;

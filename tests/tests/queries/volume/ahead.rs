@@ -44,24 +44,39 @@ async fn unreadable_file_counts_as_failed_rounds_until_it_is_back() {
 }
 
 #[tokio::test]
-async fn maintenance_also_prepares_imported_history() {
+async fn old_files_are_prepared_after_an_import_and_after_an_erasure() {
     const HOURS_AGO: i64 = 60 * 24;
-    let shop = Shop::new(4_096, &[FLUSHING, "lake.prepared_events=100"]);
-    let mut pace = tokio::time::interval(Duration::from_millis(200));
+    let settings = [
+        FLUSHING,
+        "lake.prepared_events=100",
+        "lake.state_interval=1s",
+    ];
+    let shop = Shop::new(4_096, &settings);
+    let until_prepared = async || {
+        let mut pace = tokio::time::interval(Duration::from_millis(200));
+        let now_s = chrono::Utc::now().timestamp_micros() as f64 / 1e6;
+        while (shop.server).metric("watershed_views_prepared_timestamp_seconds") <= now_s {
+            pace.tick().await;
+        }
+    };
     for hours in [0..1, HOURS_AGO..HOURS_AGO + 1] {
         shop.store_settled(shop.visits(hours).iter().flat_map(Visit::events).collect())
             .await;
-        let settled_s = chrono::Utc::now().timestamp_micros() as f64 / 1e6;
-        shop.run(&["lake", "maintain"]);
-        while (shop.server).metric("watershed_views_prepared_timestamp_seconds") <= settled_s {
-            pace.tick().await;
-        }
+        until_prepared().await;
     }
     let old = shop.visits(HOURS_AGO..HOURS_AGO + 1);
     let (from, to) = (time(old[old.len() - 1].at_s), time(old[0].at_s));
-    let decoded = || shop.server.metric("watershed_query_rows_decoded_total");
     let request = format!(r#"/v1/analytics/sessions {{"from": "{from}", "to": "{to}"}}"#);
-    let before = decoded();
-    assert_eq!(shop.json(&request)["points"][0]["sessions"], old.len());
-    assert!(decoded() <= before, "{} rows", decoded() - before);
+    let assert_prepared = |sessions: usize| {
+        let decoded = || shop.server.metric("watershed_query_rows_decoded_total");
+        let before = decoded();
+        assert_eq!(shop.json(&request)["points"][0]["sessions"], sessions);
+        assert!(decoded() <= before, "{} rows", decoded() - before);
+    };
+    assert_prepared(old.len());
+
+    let actor = format!("--actor=user{}x", old[1].number);
+    shop.run(&["lake", "delete", "--tenant=default", &actor]);
+    until_prepared().await;
+    assert_prepared(old.len() - 1);
 }
