@@ -13,6 +13,7 @@ use watershed_schema::Seq;
 use super::history::{History, is_list, list_folder};
 use super::row_set::ranges_of;
 use crate::format::avro::Container;
+use crate::format::s3_tables::is_in_s3_tables;
 use crate::maintenance::compact::replace::Next;
 use crate::manifest_entry::{Entries, Entry};
 use crate::read::manifests::spec_of;
@@ -35,6 +36,10 @@ impl EventTable {
     /// its metadata file, or it was about to be committed.
     pub(super) async fn redo_deletion(&self) -> Result<(), LakeError> {
         let table = self.pin().await?;
+        // That bucket lists no file, and no metadata file can be removed or overwritten there.
+        if is_in_s3_tables(table.location()) {
+            return Ok(());
+        }
         let Some(list) = List::last(&table).await?.filter(List::drops_rows) else {
             return Ok(());
         };
