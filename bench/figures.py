@@ -61,7 +61,7 @@ def cases(report: Json) -> list[Json]:
 
 def fault(case: Json) -> str:
     if "error" in case:
-        return f"fails with {case['status']}"
+        return f"{'no answer' if case['status'] == 'timeout' else 'fails'} after {rounded(case['wall_s'])} s"
     return "" if case["check"] in ("ok", "equal", "cause first") else str(case["check"])
 
 
