@@ -188,11 +188,10 @@ impl Postgres {
         if matches!(self.postmaster.try_wait(), Ok(Some(_))) {
             return;
         }
-        drop(
-            Command::new("kill")
-                .args(["-QUIT", &self.postmaster.id().to_string()])
-                .status(),
-        );
+        drop(watershed_test_support::process::signal(
+            self.postmaster.id(),
+            "QUIT",
+        ));
         drop(self.postmaster.wait());
     }
 

@@ -53,11 +53,7 @@ impl Pump {
     /// # Panics
     /// When there is no process.
     pub fn signal(&self, name: &str) {
-        let sent = Command::new("kill")
-            .args([format!("-{name}"), self.0.id().to_string()])
-            .status()
-            .expect("kill runs");
-        assert!(sent.success());
+        watershed_test_support::process::signal(self.0.id(), name).expect("the pump runs");
     }
 
     /// SIGTERM, then [`Self::ended`].

@@ -14,6 +14,15 @@ pub(crate) const POLL: Duration = Duration::from_millis(10);
 /// The machine is busy with other tests.
 pub(crate) const START_MAX: Duration = Duration::from_secs(120);
 
+/// Sends a signal, such as `STOP`, to a process, or with a negative id to a process group.
+pub fn signal(id: impl Into<i64>, name: &str) -> anyhow::Result<()> {
+    // The shell has `kill` built in. A minimal system lacks the program.
+    let kill = format!("kill -s {name} -- {}", id.into());
+    let output = Command::new("sh").args(["-c", &kill]).output()?;
+    ensure!(output.status.success(), "{kill}: {output:?}");
+    Ok(())
+}
+
 /// Killed by its process id when dropped.
 #[derive(Debug)]
 pub struct Process {
@@ -71,11 +80,7 @@ impl Process {
 
     /// Sends a signal, such as `STOP`.
     pub fn signal(&self, name: &str) -> anyhow::Result<()> {
-        let output = Command::new("kill")
-            .args([format!("-{name}"), self.pid().to_string()])
-            .output()?;
-        ensure!(output.status.success(), "kill -{name}: {output:?}");
-        Ok(())
+        signal(self.pid(), name)
     }
 
     /// `None` while it runs.

@@ -133,18 +133,14 @@ async fn psql_describes_tables_and_sees_no_erased_rows() {
 async fn psql_cancels_by_sigint_and_by_ending() {
     // The deadline is longer than the test waits.
     let node = Node::start(&[PG_ADDR, ("WATERSHED_QUERY_DEADLINE", "1h")]).await;
-    for (signal, expected) in [("-INT", "has cancelled the statement"), ("-KILL", "")] {
+    for (signal, expected) in [("INT", "has cancelled the statement"), ("KILL", "")] {
         let mut psql = psql(&node.server.postgres(), &node.key, ENDLESS);
         let running = psql.stderr(Stdio::piped()).spawn().unwrap();
         until("the query runs", async || {
             query_memory(&node) >= 1_048_576.0
         })
         .await;
-        printed(
-            Command::new("kill")
-                .args([signal, &running.id().to_string()])
-                .output(),
-        );
+        watershed_test_support::process::signal(running.id(), signal).unwrap();
         let output = printed(running.wait_with_output());
         assert!(output.contains(expected), "{output}");
         until("the query has ended", async || query_memory(&node) == 0.0).await;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::load::{self, Load};
@@ -41,7 +42,12 @@ pub(super) async fn run(nodes: &Nodes, flags: &Flags) -> anyhow::Result<Value> {
     let (from, to) = (flags.warm_up, flags.warm_up + flags.seconds);
     for second in 0..to + AFTERWARDS {
         if second == from || second == to {
-            nodes.signal(frozen, if second == from { "STOP" } else { "CONT" })?;
+            let signal = if second == from {
+                Signal::STOP
+            } else {
+                Signal::CONT
+            };
+            nodes.signal(frozen, signal)?;
         }
         tokio::time::sleep(Duration::from_secs(1)).await;
         series.push(

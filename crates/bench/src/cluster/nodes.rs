@@ -3,10 +3,10 @@
 use std::fs;
 use std::net::TcpListener;
 use std::path::PathBuf;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
+use rustix::process::{Pid, Signal, kill_process};
 use watershed_client::DescribeClusterResponse;
 
 use super::TENANT;
@@ -110,21 +110,13 @@ impl Nodes {
         Ok(())
     }
 
-    /// `STOP` or `CONT`.
-    pub(super) fn signal(&self, place: usize, name: &str) -> anyhow::Result<()> {
+    pub(super) fn signal(&self, place: usize, signal: Signal) -> anyhow::Result<()> {
         let pid = self.running[place]
             .as_ref()
             .context("the node is down")?
             .pid();
-        let status = Command::new("kill")
-            .arg(format!("-{name}"))
-            .arg(pid.to_string())
-            .status()?;
-        if status.success() {
-            Ok(())
-        } else {
-            Err(anyhow::Error::msg(format!("kill -{name} {pid}: {status}")))
-        }
+        let pid = Pid::from_raw(pid.try_into()?).context("the node has no process id")?;
+        Ok(kill_process(pid, signal)?)
     }
 
     pub(super) fn targets(&self) -> Vec<Target> {

@@ -143,8 +143,8 @@ impl Node {
     }
 
     pub(crate) fn signal(&self, name: &str) {
-        let sent = Command::new("kill")
-            .args([format!("-{name}"), self.pid().to_string()])
+        let sent = Command::new("sh")
+            .args(["-c", &format!("kill -s {name} {}", self.pid())])
             .status()
             .expect("kill runs");
         assert!(sent.success());

@@ -32,8 +32,8 @@ struct Services(Child);
 
 impl Drop for Services {
     fn drop(&mut self) {
-        let group = format!("-{}", self.0.id());
-        drop(Command::new("kill").args(["-KILL", "--", &group]).status());
+        let group = -i64::from(self.0.id());
+        drop(watershed_test_support::process::signal(group, "KILL"));
         drop(self.0.wait());
     }
 }
