@@ -20,12 +20,15 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::future::BoxFuture;
 use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
 use watershed_lake::{FileOfView, Freshness, Lake, LakeError, ShardRows, View};
+use watershed_memory::Purpose;
 use watershed_schema::{Column, Seq};
 use watershed_supervision::boxed;
 
 use crate::hot::lake_changed;
 use crate::limits::allowance::Allowances;
+use crate::runtime::threads;
 use crate::{HotTier, QueryError};
 use files::Reader;
 use gather::Gather;
@@ -69,6 +72,36 @@ struct Held {
     files: Vec<FileOfView>,
 }
 
+impl Held {
+    fn files_after(&self, from: Seq) -> Vec<&FileOfView> {
+        Vec::from_iter(self.files.iter().filter(|file| file.of_shard.to > from))
+    }
+
+    async fn gather(
+        &self,
+        pass: &ShardRows,
+        any_of: &[(Column, Vec<String>)],
+        bytes_max: usize,
+    ) -> Result<Gather, QueryError> {
+        let files = self.files_after(pass.from);
+        let (mut found, mut left) = (Gather::new(pass, bytes_max), &files[..]);
+        let reader = Reader {
+            pinned: &self.pinned,
+            any_of,
+        };
+        while let Some(next) = left.first()
+            && !found.ends_before(next.of_shard.from)?
+        {
+            let wave = passes::wave(&mut left, found.wanted().to);
+            let mut rows = reader.events(wave, found.wanted())?;
+            while let Some(batch) = rows.next().await {
+                found.add(&batch.map_err(|error| QueryError::of(error, 0))?)?;
+            }
+        }
+        Ok(found)
+    }
+}
+
 impl History {
     /// Events `[wanted.from, wanted.to)` out of the lake, as far as it has them ([`History::end`]).
     /// Where `any_of` names columns, events without one of the values may be left out.
@@ -103,7 +136,7 @@ impl History {
         hot: Arc<dyn HotTier>,
         mut wanted: ShardRows,
     ) -> BoxFuture<'static, Result<Option<Seq>, QueryError>> {
-        Box::pin(async move {
+        Box::pin(on_stream_threads(async move {
             let (pinned, files) = view(&lake, &*hot, &wanted).await?;
             wanted.to = within(&pinned, &wanted);
             let (files, mut lowest) = (Vec::from_iter(&files), None);
@@ -123,7 +156,7 @@ impl History {
                 }
             }
             Ok(lowest)
-        })
+        }))
     }
 
     /// The position after the last event that the lake has so far.
@@ -184,7 +217,7 @@ impl History {
     async fn gathered(&mut self) -> Result<Kept, QueryError> {
         let held = self.held().await?;
         let ShardRows { from, to, .. } = self.wanted;
-        let files = Vec::from_iter(held.files.iter().filter(|file| file.of_shard.to > from));
+        let files = held.files_after(from);
         let is_short =
             to.0 - from.0 <= SHORT_POSITIONS || passes::bytes(files.iter()) <= SHORT_BYTES;
         let _turn = self.allowances.turn(is_short).await;
@@ -197,22 +230,14 @@ impl History {
             to: passes::end(&files, from).map_or(to, |end| end.min(to)),
             ..self.wanted.clone()
         };
-        let (mut found, mut left) = (Gather::new(&pass, allowance.kept_bytes()), &files[..]);
-        let reader = Reader {
-            pinned: &held.pinned,
-            any_of: &self.any_of,
-        };
-        while let Some(next) = left.first()
-            && !found.ends_before(next.of_shard.from)?
-        {
-            let wave = passes::wave(&mut left, found.wanted().to);
-            let mut rows = reader.events(wave, found.wanted())?;
-            while let Some(batch) = rows.next().await {
-                found.add(&batch.map_err(|error| QueryError::of(error, 0))?)?;
-            }
-        }
-        self.span = found.next_span();
-        Ok(found.kept(allowance))
+        let any_of = self.any_of.clone();
+        let (span, kept) = on_stream_threads(async move {
+            let found = held.gather(&pass, &any_of, allowance.kept_bytes()).await?;
+            Ok((found.next_span(), found.kept(allowance)))
+        })
+        .await?;
+        self.span = span;
+        Ok(kept)
     }
 
     async fn held(&mut self) -> Result<Arc<Held>, QueryError> {
@@ -232,6 +257,14 @@ impl History {
         self.held = Some(Arc::clone(&held));
         Ok(held)
     }
+}
+
+/// On the node's own threads, decoding files would delay the heartbeats of its peers and shards.
+async fn on_stream_threads<T: Send + 'static>(
+    work: impl Future<Output = Result<T, QueryError>> + Send + 'static,
+) -> Result<T, QueryError> {
+    let task = AbortOnDropHandle::new(threads::runtime(Purpose::Stream).spawn(work));
+    task.await.map_err(QueryError::internal)?
 }
 
 /// Snapshots with these events and with the changes that the shard's last read index reported, and their files.

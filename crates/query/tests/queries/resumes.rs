@@ -183,3 +183,18 @@ async fn replay_advances_after_one_wave_of_files_also_without_a_match() {
     );
     assert_eq!(resume(&cold, 1, ".parquet").await, ((1..=80).collect(), 40));
 }
+
+/// The caller's threads are those of the node, which also send its heartbeats.
+#[tokio::test(flavor = "multi_thread")]
+async fn files_are_read_on_the_threads_of_streams() {
+    let cold = by_hours().await;
+    flush(&cold, 0..4, true).await;
+    let threads = || Vec::from_iter(std::mem::take(&mut *cold.store.threads.lock().unwrap()));
+    threads();
+    assert_eq!(resume(&cold, 3, ".parquet").await, (vec![3, 4], 1));
+    assert_eq!(threads(), ["stream-sql"]);
+    let engine = cold.restarted(CACHE_BYTES_DEFAULT).await;
+    let first = engine.first_in_lake(of_zeta(3)).await.unwrap();
+    assert_eq!(first, Some(Seq(3)));
+    assert_eq!(threads(), ["stream-sql"]);
+}

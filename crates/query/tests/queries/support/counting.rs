@@ -2,7 +2,7 @@
 
 #![allow(dead_code, reason = "not every user needs all of it")]
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
@@ -29,6 +29,8 @@ pub(crate) struct Counting {
     rounds: watch::Sender<Rounds>,
     /// Reads of the files with this in their path never end.
     pub(crate) stalled: Mutex<Option<String>>,
+    /// The names of the threads that have read data files.
+    pub(crate) threads: Mutex<BTreeSet<String>>,
 }
 
 /// Reads of data files that wait, to be answered together.
@@ -94,6 +96,10 @@ impl Counting {
         let stalled = self.stalled.lock().expect("whole").clone();
         if stalled.is_some_and(|part| path.as_ref().contains(&part)) {
             std::future::pending::<()>().await;
+        }
+        if path.extension() == Some("parquet") {
+            let name = std::thread::current().name().map(str::to_owned);
+            self.threads.lock().expect("whole").extend(name);
         }
         *self
             .request
