@@ -17,7 +17,9 @@ use crate::span_id::id_of;
 
 const STREAM: u64 = 2 << 8;
 /// A node that has nothing for so long is left: it may be frozen or cut off.
-const SILENCE_MAX: Duration = Duration::from_secs(3);
+const SILENCE_FIRST: Duration = Duration::from_secs(3);
+/// The time doubles until events arrive. A crowd that all leaves a queue before its turn never catches up.
+const SILENCE_MAX: Duration = Duration::from_secs(24);
 const CONNECT_DEADLINE: Duration = Duration::from_secs(2);
 const ABSENCE_MAX: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(200);
@@ -152,7 +154,7 @@ pub(super) async fn follow(
         where_sql,
         ..Filter::default()
     };
-    let mut start = Start::Earliest;
+    let (mut start, mut silence) = (Start::Earliest, SILENCE_FIRST);
     while !shared.all_stop.load(Ordering::Relaxed) {
         let endpoint = &shared.endpoints[random.place(shared.endpoints.len())];
         // It leaves a good node, too: going on elsewhere must always work.
@@ -161,7 +163,15 @@ pub(super) async fn follow(
             let client = client
                 .with_tenant(&followed.tenant)
                 .expect("invariant: a tenant's name is ASCII");
-            follow_one(&followed, &client, &filter, &mut start, leaves).await;
+            follow_one(
+                &followed,
+                &client,
+                &filter,
+                &mut start,
+                &mut silence,
+                leaves,
+            )
+            .await;
             if stays_away && random.once_in(3) {
                 timeout(ABSENCE_MAX, stay_away(&followed, &client, &shared))
                     .await
@@ -193,15 +203,25 @@ async fn follow_one(
     client: &Client,
     filter: &Filter,
     start: &mut Start,
+    silence: &mut Duration,
     leaves: Instant,
 ) {
     followed.state().resumed += 1;
     let mut stream = client.subscribe(filter.clone(), start.clone());
     while Instant::now() < leaves {
-        match timeout(SILENCE_MAX, stream.next()).await {
-            Ok(Some(Ok(item))) => *start = followed.take(item),
+        match timeout(*silence, stream.next()).await {
+            Ok(Some(Ok(item))) => {
+                if !item.events.is_empty() {
+                    *silence = SILENCE_FIRST;
+                }
+                *start = followed.take(item);
+            }
             Ok(Some(Err(error))) => return followed.complain(error.to_string()),
-            Ok(None) | Err(_) => return,
+            Ok(None) => return,
+            Err(_) => {
+                *silence = SILENCE_MAX.min(*silence * 2);
+                return;
+            }
         }
     }
 }
