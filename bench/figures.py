@@ -105,8 +105,8 @@ def headline(results: Json) -> str:
 def origin(results: Json) -> str:
     names: dict[tuple[str, ...], list[str]] = {}
     for name, part in results["parts"].items():
-        source = (part["origin"]["version"], part["origin"].get("commit", "see below"), machine(part))
-        names.setdefault(source, []).append(f"`{name}`" + (f" (the last of {part['runs']} runs)" if part.get("runs", 1) > 1 else ""))
+        source = (part["origin"]["version"], part["origin"]["commit"], machine(part))
+        names.setdefault(source, []).append(f"`{name}`" + (f" (the last of {part['runs']} runs)" if part["runs"] > 1 else ""))
     rows = ([*source, ", ".join(own)] for source, own in sorted(names.items(), reverse=True))
     return table("version | commit | machine | results", rows)
 
@@ -328,7 +328,7 @@ def typescript(results: Json) -> str:
 
 @block
 def optimizations(results: Json) -> str:
-    cpu_ms = {name: one for name, one in results["optimizations"]["cpu_ms"].items() if name != "group_by_hash"}
+    cpu_ms = results["optimizations"]["cpu_ms"]
     rows = ([f"`{name}`", one["on"], one["off"], f"{rounded(one['off'] / one['on'])} ×"] for name, one in cpu_ms.items())
     return table("name | CPU ms with it | without | gain", rows)
 
