@@ -22,7 +22,7 @@ jobs:
     timeout-minutes: ${{ (github.event_name == 'schedule' || github.ref_type == 'tag') && 360 || 90 }}
     container:
       # The tests install Debian 12's packages, create namespaces and mount file systems.
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged
     env:
       CARGO_TARGET_DIR: /var/cache/watershed
