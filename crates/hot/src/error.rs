@@ -78,7 +78,7 @@ impl From<rusqlite::Error> for HotError {
                 matches!(
                     cause.code,
                     ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase
-                ) || cause.extended_code == rusqlite::ffi::SQLITE_IOERR_SHORT_READ
+                ) || cause.extended_code.get() == rusqlite::ffi::SQLITE_IOERR_SHORT_READ
             }
             FromSqlConversionFailure(..) | IntegralValueOutOfRange(..) | InvalidColumnType(..) => {
                 true
