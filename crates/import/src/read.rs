@@ -70,13 +70,14 @@ fn members(path: &Path, name: &str, found: &mut Vec<Input>) -> Result<(), Error>
     let mut archive = ZipArchive::new(file).map_err(Error::damaged)?;
     for index in 0..archive.len() {
         let member = archive.by_index_raw(index).map_err(Error::damaged)?;
-        if matches!(member.name(), "[Content_Types].xml" | "mimetype") {
+        let inner = member.name().map_err(Error::damaged)?;
+        if matches!(&*inner, "[Content_Types].xml" | "mimetype") {
             return Err(Error::damaged(
                 "spreadsheets are not read; save the sheet as CSV",
             ));
         }
-        if member.is_file() && !member.name().split('/').any(is_auxiliary) {
-            found.push(input(Some(index), format!("{name}/{}", member.name())));
+        if member.is_file() && !inner.split('/').any(is_auxiliary) {
+            found.push(input(Some(index), format!("{name}/{inner}")));
         }
     }
     Ok(())
