@@ -5,7 +5,7 @@ use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 
 use bytes::Bytes;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, RecursiveRwLock};
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, ErrorCode};
 use watershed_schema::proto::BatchHeader;
@@ -72,7 +72,7 @@ struct Inner {
     readers: Mutex<Vec<Connection>>,
     writer: Mutex<Option<JoinHandle<()>>>,
     /// Each use of the files holds it for reading.
-    is_open: RwLock<bool>,
+    is_open: RecursiveRwLock<bool>,
 }
 
 impl Store {
@@ -100,7 +100,7 @@ impl Store {
                 queue,
                 readers: Mutex::default(),
                 writer,
-                is_open: RwLock::new(true),
+                is_open: RecursiveRwLock::new(true),
             }),
         })
     }
@@ -287,7 +287,7 @@ impl Store {
     /// # Errors
     /// [`HotError::Gone`].
     pub fn check_files(&self) -> Result<(), HotError> {
-        let is_open = self.inner.is_open.read_recursive();
+        let is_open = self.inner.is_open.read();
         if *is_open {
             self.inner.files.check()
         } else {
@@ -299,7 +299,7 @@ impl Store {
         &self,
         with: impl FnOnce(&Connection) -> Result<T, HotError>,
     ) -> Result<T, HotError> {
-        let (is_open, files) = (self.inner.is_open.read_recursive(), &self.inner.files);
+        let (is_open, files) = (self.inner.is_open.read(), &self.inner.files);
         if !*is_open {
             return Err(HotError::Closed);
         }
