@@ -3,8 +3,6 @@
 //! Each pair of lists, maps and texts of each example is enlarged at once. The measure is the steps of
 //! `watershed-work`, which include allocated bytes, so it is the same on every machine.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 mod allocator;
 mod bundles;
 #[path = "../../crates/sources/tests/sources/examples.rs"]

@@ -74,7 +74,6 @@ impl Pump {
 }
 
 impl Drop for Pump {
-    #[expect(clippy::print_stderr, reason = "a failed test shows the log")]
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("{}", self.log());

@@ -1,10 +1,5 @@
 //! A node with its clients.
 
-#![expect(
-    clippy::print_stderr,
-    reason = "a failed test shows what the server printed"
-)]
-
 use std::ops::Deref;
 use std::path::Path;
 use std::process::{Command, ExitStatus, Output};
@@ -136,7 +131,6 @@ impl Drop for Server {
 }
 
 /// Repeats a panic on standard output, which the test runner shows before the long server log.
-#[expect(clippy::print_stdout, reason = "the report of a failed test")]
 fn show_panics_first() {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {

@@ -1,10 +1,5 @@
 //! `workerd`, the runtime of Cloudflare Workers, with a worker and the tail worker behind it.
 
-#![expect(
-    clippy::print_stderr,
-    reason = "a failed test shows what the workers printed"
-)]
-
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};

@@ -1,7 +1,5 @@
 //! The limits that keep one client from harming a node or its other clients.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 mod admission;
 mod bodies;
 mod browsers;

@@ -25,6 +25,6 @@ pub(crate) fn system(name: &str) -> Option<&str> {
         "ios" => Some("iOS"),
         "android" => Some("Android"),
         _ if lower.ends_with(" os") => Some(name),
-        _ => Some(name).filter(|_| !lower.split(' ').any(|word| BROWSERS.contains(&word))),
+        _ => (!lower.split(' ').any(|word| BROWSERS.contains(&word))).then_some(name),
     }
 }

@@ -37,8 +37,8 @@ impl<'a> FilesByDay<'a> {
     #[boxed]
     pub async fn list(tables: &'a [Pinned], days: &RangeInclusive<Day>) -> Result<Self, LakeError> {
         let filter = FileFilter {
-            from_us: Some(days.start().start_us()).filter(|_| *days != Day::ALL),
-            to_us: Some(days.end().end_us()).filter(|_| *days != Day::ALL),
+            from_us: (*days != Day::ALL).then(|| days.start().start_us()),
+            to_us: (*days != Day::ALL).then(|| days.end().end_us()),
             ..FileFilter::default()
         };
         let mut all = Self {

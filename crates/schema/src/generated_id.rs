@@ -187,7 +187,7 @@ fn parse(id: &str) -> Option<([u8; 16], u64)> {
 /// Writes lower-case hexadecimal digits, as many pairs as fit.
 #[inline]
 pub fn write_hex(bytes: &[u8], digits: &mut [u8]) {
-    for (pair, byte) in digits.chunks_exact_mut(2).zip(bytes) {
+    for (pair, byte) in digits.as_chunks_mut::<2>().0.iter_mut().zip(bytes) {
         pair[0] = DIGITS[usize::from(byte >> 4)];
         pair[1] = DIGITS[usize::from(byte & 15)];
     }
@@ -197,7 +197,7 @@ pub fn write_hex(bytes: &[u8], digits: &mut [u8]) {
 #[inline]
 fn read_hex(digits: &[u8], bytes: &mut [u8]) -> bool {
     let mut seen = 0;
-    for (pair, byte) in digits.chunks_exact(2).zip(bytes) {
+    for (pair, byte) in digits.as_chunks::<2>().0.iter().zip(bytes) {
         let (high, low) = (VALUES[usize::from(pair[0])], VALUES[usize::from(pair[1])]);
         seen |= high | low;
         *byte = high << 4 | low;

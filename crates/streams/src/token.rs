@@ -78,7 +78,7 @@ impl Tokens {
         if !body.len().is_multiple_of(CURSOR_BYTES) {
             return Err(invalid(OTHER_VERSION));
         }
-        let mut cursors: Vec<_> = body.chunks_exact(CURSOR_BYTES).map(cursor).collect();
+        let mut cursors: Vec<_> = body.as_chunks().0.iter().map(cursor).collect();
         for later in consumed {
             match cursors.iter_mut().find(|known| known.shard == later.shard) {
                 Some(known) => known.next = known.next.max(later.next),
@@ -114,7 +114,7 @@ impl Tokens {
         if !shards.len().is_multiple_of(SHARD_BYTES) {
             return Err(invalid(OTHER_VERSION));
         }
-        let shard = |bytes: &[u8]| ShardPlace {
+        let shard = |bytes: &[u8; SHARD_BYTES]| ShardPlace {
             shard: shard(bytes),
             from: Seq(number(&bytes[2..])),
             read: Seq(number(&bytes[10..])),
@@ -123,7 +123,7 @@ impl Tokens {
             closed_us: number(head).cast_signed(),
             late: number(&head[8..]),
             lost: number(&head[16..]),
-            shards: shards.chunks_exact(SHARD_BYTES).map(shard).collect(),
+            shards: shards.as_chunks().0.iter().map(shard).collect(),
         })
     }
 
@@ -202,7 +202,7 @@ fn invalid(reason: &str) -> StreamError {
     StreamError::Invalid(format!("resume_token: {reason}"))
 }
 
-fn cursor(bytes: &[u8]) -> Cursor {
+fn cursor(bytes: &[u8; CURSOR_BYTES]) -> Cursor {
     Cursor {
         shard: shard(bytes),
         next: Seq(number(&bytes[2..])),

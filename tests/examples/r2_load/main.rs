@@ -38,7 +38,6 @@ struct Outcomes {
 }
 
 #[tokio::main]
-#[expect(clippy::print_stdout, reason = "the report")]
 async fn main() -> Result<()> {
     let arguments = Vec::from_iter(std::env::args().skip(1));
     let [binary, catalog, rate, length, warm_up] = &arguments[..] else {

@@ -1,7 +1,5 @@
 //! A node with rules: its input, the states of its rules, and their transitions.
 
-#![expect(clippy::print_stderr, reason = "a failed test shows the statuses")]
-
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};

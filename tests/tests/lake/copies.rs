@@ -1,7 +1,5 @@
 //! A value that a rule removes or drops, or a deletion takes, is in no column of any source's rows.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 #[path = "../../../crates/sources/tests/sources/examples.rs"]
 mod examples;
 

@@ -60,7 +60,7 @@ impl Seen {
                 );
                 seqs.push(seq);
                 assert!(
-                    self.ids.insert(event.id.clone().expect("an id")),
+                    self.ids.insert(event.id.expect("an id")),
                     "{seq} came twice"
                 );
             }

@@ -1,7 +1,5 @@
 //! Nodes that can be observed before they are ready, with their logs in files.
 
-#![expect(clippy::print_stderr, reason = "a failed test shows the logs")]
-
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,7 +1,5 @@
 //! Each policy for a panic, for the tasks that `docs/internals/architecture.md` lists with it.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use std::path::Path;
 
 use tempfile::TempDir;

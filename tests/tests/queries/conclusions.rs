@@ -28,7 +28,6 @@ impl Score {
 
     /// Intervals must hold for 90 of 100 products, and everything else for 95. Chance alone gives
     /// findings and misses intervals, so among a few products it may do so once.
-    #[expect(clippy::print_stdout, reason = "the figures of a run")]
     fn check(self) {
         let mut failed = Vec::new();
         for (claim, (right, wrong)) in self.0 {

@@ -1,7 +1,5 @@
 //! Wrong clocks: of a single node, of a cluster, and in the past of a table.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 mod cluster;
 mod future;
 mod single;

@@ -1,7 +1,5 @@
 //! A single node gives up only what is damaged in its hot tier.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};

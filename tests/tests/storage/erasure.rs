@@ -1,7 +1,5 @@
 //! After `lake delete`, no route delivers the rows and no file contains them.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;

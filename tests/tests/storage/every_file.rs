@@ -4,11 +4,6 @@
 //! needs no edit here. The result must be the right answer, or a report that names the file. The
 //! test follows the advice in that report, and the node must then work.
 
-#![expect(
-    clippy::print_stdout,
-    reason = "a failure shows its case and the reports"
-)]
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::panic::AssertUnwindSafe;

@@ -1,7 +1,5 @@
 //! The deduplication window, and the responses that report duplicates.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use std::path::Path;
 
 use prost::Message as _;

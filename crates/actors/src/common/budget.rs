@@ -102,7 +102,7 @@ impl Budget {
         let claimed = self
             .inner
             .used
-            .fetch_update(Ordering::AcqRel, Ordering::Acquire, fits);
+            .try_update(Ordering::AcqRel, Ordering::Acquire, fits);
         claimed.map_err(|used| Busy {
             used,
             bytes_max,

@@ -85,7 +85,7 @@ async fn execute(client: &Client, flags: &Flags, input: &str) {
                 started.elapsed().as_secs_f64()
             )),
             Err(failure) => {
-                failure.report();
+                let _status = failure.report();
                 return;
             }
         }

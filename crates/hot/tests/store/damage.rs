@@ -271,7 +271,7 @@ fn child_that_does_everything_until_it_is_killed() {
     store.defer_heads();
     let large = sized(0, 100_000).payload;
     let first = store.last().unwrap().map_or(1, |(lsn, _)| lsn.0 + 1);
-    for lsn in first.. {
+    for lsn in first..u64::MAX {
         // Thirty large ones do not fit into SQLite's cache, and are written before their commit.
         let count = [1, 30][usize::from(lsn.is_multiple_of(7))];
         let record = |at| LogRecord {

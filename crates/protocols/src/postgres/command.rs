@@ -149,7 +149,7 @@ fn about_session(tokens: &[&str]) -> Option<Command> {
         ["discard", "all"] => Command::DiscardAll,
         ["discard", "plans" | "sequences" | "temp" | "temporary"] => Command::Nothing("DISCARD"),
         ["deallocate", "prepare", name] | ["deallocate", name] => {
-            Command::Deallocate(Some(unquoted(name)?).filter(|_| *name != "all"))
+            Command::Deallocate((*name != "all").then_some(unquoted(name)?))
         }
         ["close", "all"] => Command::CloseAll,
         ["unlisten", _] => Command::Nothing("UNLISTEN"),

@@ -84,7 +84,7 @@ impl Change<'_> {
             .concat(),
         );
         // A gap without a table concerns all.
-        let shown = Some(table).filter(|_| !is_gap || self.table.is_some());
+        let shown = (!is_gap || self.table.is_some()).then_some(table);
         row.time(self.at)?;
         self.trace.write(row);
         row.text(Column::SessionId, self.session);

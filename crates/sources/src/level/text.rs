@@ -228,7 +228,7 @@ impl Header<'_> {
         match word.as_bytes() {
             [_] => classes == UPPER && self.bytes[self.at..].starts_with(b", ["),
             b"AM" | b"PM" | b"UTC" | b"GMT" | b"root" => true,
-            word @ [b'A'..=b'Z', b'a'..=b'z', _] => DATES.chunks_exact(3).any(|name| name == word),
+            &[a @ b'A'..=b'Z', b @ b'a'..=b'z', c] => DATES.as_chunks().0.contains(&[a, b, c]),
             _ => false,
         }
     }

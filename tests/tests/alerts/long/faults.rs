@@ -2,8 +2,6 @@
 //!
 //! Both get the same events ahead of time. The test runs in namespaces of its own, which needs root.
 
-#![expect(clippy::print_stderr, reason = "the counts of a run")]
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;

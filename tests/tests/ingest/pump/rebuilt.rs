@@ -1,7 +1,5 @@
 //! The tables that are rebuilt from the events of a random workload equal the database, whatever fails.
 
-#![expect(clippy::unwrap_used, reason = "helpers of tests")]
-
 use std::collections::BTreeMap;
 
 use fastrand::Rng;

@@ -86,7 +86,7 @@ async fn send(endpoint: String, tenant: &'static str, history: Arc<History>, clo
         .position(|other| *other == tenant)
         .expect("one of them") as u64
         * 1_000_000_000;
-    for batch in 0.. {
+    for batch in 0..u64::MAX {
         let from = first + batch * BATCH;
         let number = history.sent(tenant, from..from + BATCH, clock.us());
         if exporter.traces(spans(from, BATCH)).await.is_ok() {

@@ -432,7 +432,6 @@ fn assert_healthy(node: &Node, after: &str) {
     assert_eq!(stored.status, 200, "after {after}: {}", stored.body);
 }
 
-#[expect(clippy::print_stdout, reason = "the figures of the run")]
 async fn run(node: &Node, all: Vec<(String, RequestBuilder)>) {
     let (count, mut successes, mut defects) = (all.len(), 0, Vec::new());
     let mut done = stream::iter(all)

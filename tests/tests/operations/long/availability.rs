@@ -1,7 +1,5 @@
 //! Writes, queries and streams continue while one node hangs.
 
-#![expect(clippy::print_stderr, reason = "the measured delay is of interest")]
-
 use std::time::{Duration, Instant};
 
 use futures::TryStreamExt as _;

@@ -1,7 +1,5 @@
 //! Starts and catch-ups with a log of four times a node's memory.
 
-#![expect(clippy::print_stderr, reason = "the tests show their figures")]
-
 use std::process::Command;
 use std::time::Duration;
 

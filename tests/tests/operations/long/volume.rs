@@ -1,7 +1,5 @@
 //! Faults, an erasure and a replay on three nodes whose logs are twice their memory.
 
-#![expect(clippy::print_stderr, reason = "the test shows its progress")]
-
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

@@ -172,7 +172,7 @@ impl Collector<'_> {
             let more = texts.allocated_size().saturating_sub(self.bytes);
             self.bytes += more;
             let take = |left: usize| left.checked_sub(more);
-            if (self.runs.left_bytes.fetch_update(Relaxed, Relaxed, take)).is_err() {
+            if (self.runs.left_bytes.try_update(Relaxed, Relaxed, take)).is_err() {
                 self.values = Values::Missing;
             }
         }

@@ -59,11 +59,9 @@ pub(super) fn push_fixed(raw: Raw<'_>, mut push: impl FnMut(u64)) -> Result<(), 
     match raw {
         Raw::Fixed64(bits) => push(bits),
         Raw::Bytes(packed) if packed.len().is_multiple_of(8) => {
-            packed.chunks_exact(8).for_each(|chunk| {
-                push(u64::from_le_bytes(
-                    chunk.try_into().expect("invariant: chunks of eight"),
-                ));
-            });
+            for &chunk in packed.as_chunks().0 {
+                push(u64::from_le_bytes(chunk));
+            }
         }
         _ => return Err(Malformed("packed 64-bit numbers")),
     }
