@@ -1,10 +1,8 @@
 //! Checks of the build for macOS that need no Mac.
 
-use crate::prepare::unpacked::RUST_FOR_MAC;
+use crate::prepare::system::MAC_TARGET as TARGET;
 use crate::process::output;
 use crate::{prepare, root, without_lints};
-
-const TARGET: &str = "aarch64-apple-darwin";
 
 mod long {
     use super::*;
@@ -25,7 +23,6 @@ mod long {
     /// Without Apple's SDK no C is compiled, and nothing is linked.
     #[test]
     fn workspace_passes_cargo_check() {
-        let rustc = RUST_FOR_MAC.program(&root()).unwrap();
         let mut cargo = without_lints();
         cargo.args([
             "check",
@@ -37,7 +34,7 @@ mod long {
         cargo.args(["--keep-going", "--target", TARGET, "--config"]);
         cargo.arg(format!("target.{TARGET}.jemalloc.rustc-cfg=['prefixed']"));
         cargo.env("CARGO_TARGET_DIR", prepare::target(&root()).join("macos"));
-        cargo.env("RUSTC", rustc).env("CARGO_INCREMENTAL", "0");
+        cargo.env("CARGO_INCREMENTAL", "0");
         cargo.envs(["CC", "AR"].map(|tool| (format!("{tool}_{TARGET}"), "true")));
         output(cargo.current_dir(root())).unwrap();
     }

@@ -15,11 +15,11 @@ use anyhow::Context as _;
 use crate::process::output;
 use unpacked::{
     ALERTMANAGER, COLLECTOR, GECKODRIVER, JAEGER, MACHINE, NGINX, NODE_22, OLD_GLIBC, POSTGRESQL,
-    PROMETHEUS, RUST_FOR_MAC, SEAWEEDFS, TRAEFIK, Unpacked, VALKEY,
+    PROMETHEUS, SEAWEEDFS, TRAEFIK, Unpacked, VALKEY,
 };
 
 const FOR_THE_GATE: [Unpacked; 5] = [PROMETHEUS, ALERTMANAGER, NODE_22, POSTGRESQL, SEAWEEDFS];
-const FOR_LONG_TESTS: [Unpacked; 9] = [
+const FOR_LONG_TESTS: [Unpacked; 8] = [
     NGINX,
     JAEGER,
     MACHINE,
@@ -28,7 +28,6 @@ const FOR_LONG_TESTS: [Unpacked; 9] = [
     VALKEY,
     GECKODRIVER,
     OLD_GLIBC,
-    RUST_FOR_MAC,
 ];
 const NEXTEST: &str = "cargo-nextest@0.9.143";
 const UV: &str = "uv==0.13.15";

@@ -8,6 +8,7 @@ use anyhow::Context as _;
 
 use super::run;
 use super::unpacked::ALERTMANAGER;
+use crate::process::output;
 
 /// Debian's Alertmanager does not start without these below `/`.
 const TEMPLATES: [&str; 2] = [
@@ -18,6 +19,9 @@ const TEMPLATES: [&str; 2] = [
 /// With `all`, also for the long tests.
 pub(super) fn install(root: &Path, all: bool) -> anyhow::Result<()> {
     debian(all)?;
+    if all && !has_mac_target() {
+        output(Command::new("rustup").args(["target", "add", MAC_TARGET]))?;
+    }
     ALERTMANAGER.install(root)?;
     for name in TEMPLATES {
         let installed = Path::new("/").join(name);
@@ -27,6 +31,14 @@ pub(super) fn install(root: &Path, all: bool) -> anyhow::Result<()> {
         }
     }
     Ok(())
+}
+
+pub(crate) const MAC_TARGET: &str = "aarch64-apple-darwin";
+
+/// Whether the toolchain has the standard library for macOS.
+pub(crate) fn has_mac_target() -> bool {
+    output(Command::new("rustc").args(["--print=target-libdir", "--target", MAC_TARGET]))
+        .is_ok_and(|folder| Path::new(folder.trim()).exists())
 }
 
 pub(crate) fn has_templates() -> bool {

@@ -136,15 +136,6 @@ pub(crate) const OLD_GLIBC: Unpacked = Unpacked {
         "bin/x86_64-conda-linux-gnu-gcc"
     },
 };
-/// conda-forge has no standard library for macOS of the pinned version.
-pub(crate) const RUST_FOR_MAC: Unpacked = Unpacked {
-    name: "rust-for-mac",
-    source: Source::CondaForge(
-        "rust=1.96.0 rust-std-x86_64-unknown-linux-gnu=1.96.0 rust-std-aarch64-apple-darwin=1.96.0",
-        false,
-    ),
-    program: "bin/rustc",
-};
 pub(crate) const SEAWEEDFS: Unpacked = Unpacked {
     name: "seaweedfs",
     source: Source::CondaForge("seaweedfs=4.18", false),

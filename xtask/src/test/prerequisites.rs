@@ -114,6 +114,9 @@ pub(super) fn list(root: &Path, all: bool, failed: &[&str]) -> Vec<Prerequisite>
     }
     let reason = (!system::has_templates()).then(|| absent("Alertmanager's templates"));
     add(unpacked::ALERTMANAGER.name, reason, NEED_ALERTMANAGER);
+    let reason = (all && !system::has_mac_target())
+        .then(|| format!("run `rustup target add {}`", system::MAC_TARGET));
+    add("rust-for-mac", reason, "test(#macos::long::*)");
     let long = [
         (unpacked::NGINX, "test(=console::long::proxy)"),
         (unpacked::MACHINE, "test(=scripts::long::drills_machine)"),
@@ -124,7 +127,6 @@ pub(super) fn list(root: &Path, all: bool, failed: &[&str]) -> Vec<Prerequisite>
         ),
         (unpacked::GECKODRIVER, NEED_ENGINES),
         (unpacked::OLD_GLIBC, "test(#dist::glibc::long::*)"),
-        (unpacked::RUST_FOR_MAC, "test(#macos::long::*)"),
         (
             unpacked::VALKEY,
             "test(=console::long::desk) | test(=console::long::desk_sentry)",
