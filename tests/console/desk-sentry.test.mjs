@@ -5,12 +5,11 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { press, startBrowser, visit } from "./support/browser.mjs";
 import { dsn, failedLine, groupsOf, SENTRY, sentryVariables } from "./support/bundles.mjs";
-import { eventually, startServer, TARGET } from "./support/server.mjs";
+import { eventually, startServer } from "./support/server.mjs";
 import { startDesk } from "./support/shop.mjs";
 
 const server = await startServer();
-const variables = { ...sentryVariables(server, "open"), PATH: join(TARGET, "foreign/node-22/bin") };
-const desk = await startDesk(server, variables, (folder) => {
+const desk = await startDesk(server, sentryVariables(server, "open"), (folder) => {
   function replace(name, old, text) {
     const content = readFileSync(join(folder, name), "utf8");
     assert(content.includes(old), `${name} has ${old}`);

@@ -143,7 +143,7 @@ fn work() {
 
 #[test]
 fn workers() {
-    crate::scripts::run_with_wrangler("workers", true);
+    run("workers");
 }
 
 mod long {
@@ -176,7 +176,7 @@ mod long {
 
     #[test]
     fn bundlers() {
-        crate::scripts::run_with_wrangler("bundlers", true);
+        run("bundlers");
     }
 
     #[test]

@@ -23,14 +23,6 @@ pub(crate) fn run_suite(suite: &str, has_browser: bool, environment: &[(&str, &P
     assert!(status.success(), "{suite}.test.mjs failed");
 }
 
-/// Wrangler needs Node.js 22.
-pub(crate) fn run_with_wrangler(suite: &str, has_browser: bool) {
-    let mut path = needs::foreign("node-22/bin").into_os_string();
-    path.push(":");
-    path.push(std::env::var_os("PATH").unwrap_or_default());
-    run_suite(suite, has_browser, &[("PATH", Path::new(&path))]);
-}
-
 fn run(suite: &str) {
     run_suite(suite, false, &[]);
 }
@@ -157,7 +149,7 @@ fn services() {
 
 #[test]
 fn workers_outage() {
-    run_with_wrangler("workers-outage", false);
+    run("workers-outage");
 }
 
 mod long {

@@ -14,11 +14,11 @@ use anyhow::Context as _;
 
 use crate::process::output;
 use unpacked::{
-    ALERTMANAGER, COLLECTOR, GECKODRIVER, JAEGER, MACHINE, NGINX, NODE_22, OLD_GLIBC, POSTGRESQL,
+    ALERTMANAGER, COLLECTOR, GECKODRIVER, JAEGER, MACHINE, NGINX, OLD_GLIBC, POSTGRESQL,
     PROMETHEUS, SEAWEEDFS, TRAEFIK, Unpacked, VALKEY,
 };
 
-const FOR_THE_GATE: [Unpacked; 5] = [PROMETHEUS, ALERTMANAGER, NODE_22, POSTGRESQL, SEAWEEDFS];
+const FOR_THE_GATE: [Unpacked; 4] = [PROMETHEUS, ALERTMANAGER, POSTGRESQL, SEAWEEDFS];
 const FOR_LONG_TESTS: [Unpacked; 8] = [
     NGINX,
     JAEGER,
@@ -105,7 +105,7 @@ fn python_libraries(root: &Path, all: bool) -> anyhow::Result<()> {
 fn node_libraries(root: &Path, all: bool) -> anyhow::Result<()> {
     let version = output(Command::new("node").arg("--version"))?;
     let major = version.split(['v', '.']).find_map(|part| part.parse().ok());
-    anyhow::ensure!(major >= Some(20_u32), "{} is too old", version.trim());
+    anyhow::ensure!(major >= Some(26_u32), "{} is too old", version.trim());
     let folder = target(root).join("foreign");
     node(
         &root.join("tests/foreign/package.json"),

@@ -43,7 +43,7 @@ export async function startDesk(server, settings = {}, edit = () => {}) {
   const { cwd, PATH } = copy("shop/desk");
   edit(cwd);
   const env = { TELEMETRY_URL: server.http, ...settings };
-  env.PATH = [settings.PATH, join(TARGET, "foreign/valkey/bin"), PATH].filter(Boolean).join(":");
+  env.PATH = `${join(TARGET, "foreign/valkey/bin")}:${PATH}`;
   await run("npm", ["run", "build", "--no-update-notifier", "--logs-max=0"], { cwd, env });
   const { match, stop } = await start("bash", ["run.sh"], /^DESK_URL=(.+)/, { cwd, env });
   return { drive: () => run(process.execPath, ["drive.mjs"], { cwd, env: { ...env, DESK_URL: match[1] } }), stop };

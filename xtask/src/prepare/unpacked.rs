@@ -92,12 +92,6 @@ pub(crate) const VALKEY: Unpacked = Unpacked {
     source: Source::CondaForge("valkey-server=9.1.0", false),
     program: "bin/valkey-server",
 };
-/// Wrangler and Sentry's bundler plugin need a newer Node.js than Debian 12 has.
-pub(crate) const NODE_22: Unpacked = Unpacked {
-    name: "node-22",
-    source: Source::CondaForge("nodejs=22", true),
-    program: "bin/node",
-};
 /// Change capture is also tested against the newest release.
 pub(crate) const POSTGRESQL: Unpacked = Unpacked {
     name: "postgresql",

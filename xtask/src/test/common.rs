@@ -104,7 +104,7 @@ pub(super) fn list(root: &Path, failed: &[&str]) -> Vec<Prerequisite> {
     let curl = "install it, as with `apt-get install curl`";
     let python = "install Python 3.11 or later, as with `apt-get install python3-venv`; \
         `cargo xtask prepare` then gets its libraries from PyPI";
-    let node = "install Node.js 20 or later with npm; \
+    let node = "install Node.js 26 or later with npm; \
         `cargo xtask prepare` then gets its libraries from npm's registry";
     let has_curl = Command::new("curl").arg("--version").output().is_ok();
     let list = [

@@ -137,11 +137,6 @@ pub(super) fn list(root: &Path, all: bool, failed: &[&str]) -> Vec<Prerequisite>
         ),
     ];
     let gate = [
-        (
-            unpacked::NODE_22,
-            "test(=console::workers) | test(=scripts::workers_outage) | test(=console::long::desk_sentry)
-            | test(=console::long::bundlers)",
-        ),
         (unpacked::POSTGRESQL, "test(#ingest::pump::*)"),
         (unpacked::PROMETHEUS, NEED_PROMETHEUS),
         (unpacked::ALERTMANAGER, NEED_ALERTMANAGER),
