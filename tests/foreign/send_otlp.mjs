@@ -3,13 +3,15 @@
 import { createRequire } from "node:module";
 const require = createRequire(process.cwd() + "/");
 const [protocol, endpoint, count] = process.argv.slice(2);
-const { NodeSDK, tracing, resources } = require("@opentelemetry/sdk-node");
+const { resourceFromAttributes } = require("@opentelemetry/resources");
+const { NodeSDK } = require("@opentelemetry/sdk-node");
+const { BatchSpanProcessor } = require("@opentelemetry/sdk-trace");
 const api = require("@opentelemetry/api");
 const { OTLPTraceExporter } = require(`@opentelemetry/exporter-trace-otlp-${protocol}`);
 const url = protocol === "grpc" ? endpoint : endpoint + "/v1/traces";
 const sdk = new NodeSDK({
-  resource: resources.resourceFromAttributes({ "service.name": "node-" + protocol }),
-  spanProcessors: [new tracing.BatchSpanProcessor(new OTLPTraceExporter({ url }))],
+  resource: resourceFromAttributes({ "service.name": "node-" + protocol }),
+  spanProcessors: [new BatchSpanProcessor({ exporter: new OTLPTraceExporter({ url }) })],
   metricReaders: [],
   logRecordProcessors: [],
   instrumentations: [],
