@@ -88,7 +88,7 @@ async function send(path, options, job) {
 /** Reads the lines that a slow response begins with, and returns the rest. @param {Response} slow @param {Job} job */
 async function afterProgress(slow, job) {
   const reader = /** @type {ReadableStream<Uint8Array>} */ (slow.body).getReader();
-  for (let line = ""; ; ) {
+  for (let line = ""; ;) {
     const chunk = (await reader.read()).value ?? incomplete();
     for (const [at, byte] of chunk.entries()) {
       line += String.fromCharCode(byte);

@@ -97,7 +97,7 @@ export function readArrow(stream) {
   let fields;
   const rows = [];
   // A message is a marker, the length of its header, the header and a body. The length 0 ends the stream.
-  for (let at = 0; view.getUint32(at + 4, true) > 0; ) {
+  for (let at = 0; view.getUint32(at + 4, true) > 0;) {
     const message = new Table(view, at + 8);
     const header = message.table(2);
     const body = at + 8 + view.getUint32(at + 4, true);

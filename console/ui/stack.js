@@ -48,7 +48,7 @@ export function stackTrace(text) {
     : (parts.slice(cause + 1).find(isOwn) ?? frames.find(isOwn) ?? frames[0]);
   const isFolded = (/** @type {Part | undefined} */ part) => part?.kind === "library" && part !== raising;
   const lines = h("div");
-  for (let at = 0; at < parts.length; ) {
+  for (let at = 0; at < parts.length;) {
     const folded = [];
     while (isFolded(parts[at])) folded.push(parts[at++].text);
     if (folded.length) {

@@ -52,7 +52,7 @@ function assertNear(shown, expected, name) {
 async function compareNextScrape() {
   const since = Date.now();
   await eventually(async () => {
-    for (const end = performance.now() + 15; performance.now() < end; );
+    for (const end = performance.now() + 15; performance.now() < end;);
     const times = await scrapes();
     assert(times.length > 1 && times.some((time) => time > since), "no scrape has arrived");
   });

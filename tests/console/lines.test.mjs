@@ -30,7 +30,7 @@ const isInTrace = (/** @type {unknown} */ _, /** @type {number} */ at) => at % 1
 async function assertOrder() {
   const newestFirst = LINES.toReversed();
   const paged = [];
-  for (let after = "", rows = 70; rows === 70; ) {
+  for (let after = "", rows = 70; rows === 70;) {
     const found = await server.json(`/v1/search?q=service:node&columns=log_message&limit=70${after}`);
     paged.push(...found.map((/** @type {{ log_message: string }} */ row) => row.log_message));
     [after, rows] = [`&after=${found.at(-1)._cursor}`, found.length];

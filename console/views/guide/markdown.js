@@ -72,7 +72,7 @@ export function markdown(source, anchor) {
     [/^[^\n]+(\n(?!\* |1\. |```)[^\n]+)*/, ([text]) => h("p", {}, inline(text))],
   ];
   const blocks = [];
-  for (let rest = source; rest; ) {
+  for (let rest = source; rest;) {
     for (const [pattern, make] of kinds) {
       const match = pattern.exec(rest);
       if (!match) continue;

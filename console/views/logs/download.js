@@ -43,7 +43,7 @@ const FORMATS = {
 async function* rowsOf(sql, signal) {
   const { body } = await request("sql", { body: { sql, format: "ndjson" }, signal, isPlain: true });
   const reader = /** @type {NonNullable<typeof body>} */ (body).pipeThrough(new TextDecoderStream()).getReader();
-  for (let rest = ""; ; ) {
+  for (let rest = ""; ;) {
     const { value } = await reader.read().catch(incomplete);
     if (value === undefined) return rest && incomplete();
     const lines = value.split("\n");
@@ -61,7 +61,7 @@ async function* rowsOf(sql, signal) {
 async function* matches(signal) {
   const where = `${rangeSql(currentRange())} AND ${linesSql()}`;
   const select = `SELECT ${await selectList()} FROM events WHERE ${where}`;
-  for (let [after, rows] = ["", PAGE_ROWS]; rows === PAGE_ROWS; ) {
+  for (let [after, rows] = ["", PAGE_ROWS]; rows === PAGE_ROWS;) {
     let last;
     rows = 0;
     for await (last of rowsOf(`${select} ${after} ORDER BY ${orderSql("DESC")} LIMIT ${PAGE_ROWS}`, signal)) {
