@@ -6,14 +6,14 @@ import { errorsOf, packaged, serve, withBrowser } from "./shared.mjs";
 
 const [endpoint] = process.argv.slice(2);
 const application = `
-  import { SimpleSpanProcessor, WebTracerProvider } from "@opentelemetry/sdk-trace-web";
+  import { SimpleSpanProcessor, TracerProvider } from "@opentelemetry/sdk-trace";
   import { OTLPTraceExporter } from "@opentelemetry/exporter-trace-otlp-http";
   import { pack } from "@rrweb/packer";
   import { AnalyticsBrowser } from "@segment/analytics-next";
 
   window.run = async (endpoint) => {
     const exporter = new OTLPTraceExporter({ url: endpoint + "/v1/traces", headers: { "x-app": "shop" } });
-    const provider = new WebTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] });
+    const provider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] });
     provider.getTracer("shop").startSpan("click", { attributes: { "url.full": location.href } }).end();
     await provider.shutdown();
 
