@@ -33,7 +33,7 @@ pub use watershed_test_seed::seed;
 #[must_use]
 pub fn target() -> PathBuf {
     let test = std::env::current_exe().expect("a test has a path");
-    let profile = test.ancestors().find(|folder| folder.join("deps").is_dir());
+    let profile = test.ancestors().find(|up| up.join("build").is_dir());
     let target = profile.and_then(Path::parent);
     target.expect("built by cargo").to_owned()
 }
