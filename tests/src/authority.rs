@@ -30,7 +30,9 @@ impl Authority {
     /// When it cannot be written.
     pub fn sign(&self, host: &str, folder: &Path) {
         let key = KeyPair::generate().expect("a key");
-        let params = CertificateParams::new(vec![host.to_owned()]).expect("a name");
+        let mut names = vec![host.to_owned()];
+        names.extend((host == "127.0.0.1").then(|| "localhost".to_owned()));
+        let params = CertificateParams::new(names).expect("a name");
         let certificate = params.signed_by(&key, &self.0).expect("signed");
         std::fs::create_dir_all(folder).expect("a folder");
         let files = [
