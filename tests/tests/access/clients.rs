@@ -42,11 +42,16 @@ async fn exporters_and_segment_send_with_a_key() {
     for transport in [Transport::Plain, Transport::Tls] {
         let node = Node::start_with(transport, &[WITH_ADMIN]);
         for (protocol, endpoint) in [("grpc", &node.server.grpc), ("http", &node.server.http)] {
-            // Node.js refuses an IP address as the server name, and its gRPC library passes one.
-            let endpoint = &endpoint.replace("https://127.0.0.1", "https://localhost");
             // Python sends six spans, three logs and two metrics.
             for (script, expected) in [("send_otlp.py", 11), ("send_otlp.mjs", 3)] {
                 let tenant = format!("{script}-{protocol}");
+                // Node.js refuses an IP address as the server name, and its gRPC library passes one.
+                let endpoint = &match (script, protocol) {
+                    ("send_otlp.mjs", "grpc") => {
+                        endpoint.replace("https://127.0.0.1", "https://localhost")
+                    }
+                    _ => endpoint.clone(),
+                };
                 let stored = stored_by(&node, &tenant, script, &[protocol, endpoint, "3"]).await;
                 assert_eq!(stored, expected, "{tenant} to {endpoint}");
             }
