@@ -303,20 +303,22 @@ test("with the lines of the guide, page, request and person are joined", async (
         .sort(),
     ),
   );
-  assert.deepEqual(
-    await column("SELECT DISTINCT person_id FROM events WHERE is_error AND person_id IS NOT NULL"),
-    failed.toSorted(),
-  );
+  // A failed request has no page event, so the exporters may still hold the last one.
+  await eventually(async () => {
+    assert.deepEqual(
+      await column("SELECT DISTINCT person_id FROM events WHERE is_error AND person_id IS NOT NULL"),
+      failed.toSorted(),
+    );
+    const { groups } = await server.json("/v1/errors?persons=true&q=error_message:*wagtailsearch_indexentry*");
+    assert.deepEqual(
+      groups.map((one) => [one.count, one.persons, one.has_unknown_persons]),
+      [[failed.length, failed.length, false]],
+      JSON.stringify(groups),
+    );
+  });
   assert.deepEqual(
     await column("SELECT event_name FROM events WHERE service_name = 'web' AND (is_error OR is_log)"),
     [],
-  );
-
-  const { groups } = await server.json("/v1/errors?persons=true&q=error_message:*wagtailsearch_indexentry*");
-  assert.deepEqual(
-    groups.map((one) => [one.count, one.persons, one.has_unknown_persons]),
-    [[failed.length, failed.length, false]],
-    JSON.stringify(groups),
   );
 
   const steps = ["/", "/search/"].map((path) => ({ event: "page_view", filters: [`http_path = '${path}'`] }));
