@@ -19,6 +19,7 @@ use std::process::{Command, ExitCode};
 const HELP: &str = "cargo xtask <task>
 
   test     the gate; --all adds the long tests, --ci fails if a prerequisite is missing
+           --part=K/N runs the Kth of N parts
   rotate   SECONDS: for that long, starts the long tests that passed least recently
   lint     format, tidy, licences, advisories, workflows, JavaScript, Python, clippy
   tidy     project rules: layers, terms, links

@@ -42,20 +42,31 @@ pub(crate) struct Options {
     all: bool,
     /// A missing prerequisite is a failure unless `TEST_WITHOUT` names it, and the listed tests are retried.
     ci: bool,
+    /// Runs only the Kth of N parts of the tests.
+    part: Option<(u16, u16)>,
 }
 
 impl Options {
     pub(crate) fn parse(flags: impl Iterator<Item = String>) -> anyhow::Result<Self> {
         let mut options = Self::default();
         for flag in flags {
-            match flag.as_str() {
-                "--all" => options.all = true,
-                "--ci" => options.ci = true,
-                _ => anyhow::bail!("usage: cargo xtask test [--all] [--ci]"),
+            match (flag.as_str(), flag.strip_prefix("--part=")) {
+                ("--all", _) => options.all = true,
+                ("--ci", _) => options.ci = true,
+                (_, Some(text)) => options.part = Some(part(text)?),
+                _ => anyhow::bail!("usage: cargo xtask test [--all] [--ci] [--part=K/N]"),
             }
         }
         Ok(options)
     }
+}
+
+/// nextest would refuse a wrong one only after the build.
+fn part(text: &str) -> anyhow::Result<(u16, u16)> {
+    (text.split_once('/'))
+        .and_then(|(part, parts)| part.parse().ok().zip(parts.parse().ok()))
+        .filter(|(part, parts)| (1..=*parts).contains(part))
+        .with_context(|| format!("--part is `{text}`, and must be K/N with K from 1 to N"))
 }
 
 /// The runner comes last, so that its closing lines end the output unless a test was left out.
@@ -74,6 +85,10 @@ pub(crate) fn run(root: &Path, options: Options) -> anyhow::Result<()> {
     let mut runner = nextest(root, "run", options)?;
     runner.args(["--no-fail-fast", "-E", &runnable(&prerequisites)]);
     runner.args((!options.ci).then_some("--retries=0"));
+    if let Some((part, parts)) = options.part {
+        // A hash of its name puts a test into the same part on machines that skip different tests.
+        runner.arg(format!("--partition=hash:{part}/{parts}"));
+    }
     let needs = std::path::absolute(prepare::target(root).join("needs-of-tests.txt"))?;
     fs::write(&needs, "")?;
     runner.env("TEST_NEEDS", &needs);
@@ -236,4 +251,14 @@ fn use_of_a_prerequisite_outside_its_filter_is_found() {
     let list = |tests: &str| Ok(tests.split(',').map(str::to_owned).collect());
     let found = unlisted(needs, &prerequisites, list).unwrap();
     assert_eq!(found, ["curl a three", "new a one"]);
+}
+
+#[test]
+fn part_outside_its_range_is_refused() {
+    let parse = |text: &str| Options::parse([format!("--part={text}")].into_iter());
+    assert_eq!(parse("2/2").unwrap().part, Some((2, 2)));
+    for text in ["0/2", "3/2", "1/0", "2", "1/2/3", ""] {
+        let error = parse(text).err().unwrap().to_string();
+        assert!(error.starts_with(&format!("--part is `{text}`")), "{error}");
+    }
 }

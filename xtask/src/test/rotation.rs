@@ -17,6 +17,7 @@ use crate::{package, prepare, report};
 const OPTIONS: Options = Options {
     all: true,
     ci: true,
+    part: None,
 };
 const LONG: &str = r"test(/\blong::/)";
 /// These tests run the program that [`package::check`] builds.
