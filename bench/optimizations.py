@@ -131,8 +131,8 @@ def main(binary: str, names: list[str]) -> None:
         shutil.copytree(folder, copy, dirs_exist_ok=True)
         cpu_ms = {}
         for name in names:
-            # Cached states would hide the others.
-            settings = KEEPING if name == "cached_states" else [*KEEPING, "lake.state_cache=0"]
+            # Cached states would hide the others. Packs are states, so they need that cache.
+            settings = KEEPING if name in ("cached_states", "prepared_packs") else [*KEEPING, "lake.state_cache=0"]
             without = {"WATERSHED_DISABLED_OPTIMIZATIONS": name}
             with serve(binary, folder, settings) as first, serve(binary, copy, settings, without) as second:
                 on, off = measure([first, second], name)
