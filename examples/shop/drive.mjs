@@ -29,7 +29,8 @@ async function visit(browser, n) {
   await page.mouse.wheel(0, 300);
   // Of every six visitors, one leaves at the home page, one at a product, and four try to pay.
   if (n % 6 !== 0) await click(`a[href="/product/${1 + (n % 3)}"]`);
-  if (n % 6 !== 0 && n % 3 === 1) await click("#wish");
+  // The drop-out report counts errors from 2 s before a step. This one has nothing to do with the checkout.
+  if (n % 6 !== 0 && n % 3 === 1) await click("#wish").then(() => pause(2000));
   if (n % 6 !== 0 && n % 6 !== 2) {
     await click("#add");
     await click("#login");
