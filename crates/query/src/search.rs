@@ -281,7 +281,9 @@ impl Search {
 
     /// Starts the second step for the rows of rank `to` and above, unless all of them were sent.
     async fn flush(&mut self, to: Rank) -> Result<()> {
-        if self.candidates.lock().has_any(to, self.sent_to) {
+        // A row that fails is no new candidate if its group was sent, but the last run must report it.
+        let may_fail = self.on_error == OnError::Match && !matches!(self.state, State::Searching);
+        if may_fail || self.candidates.lock().has_any(to, self.sent_to) {
             self.start_output(to, 0..0).await?;
             self.flush_interval *= 2;
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use arrow::util::pretty::pretty_format_batches;
 use fastrand::Rng;
 use futures::TryStreamExt as _;
-use watershed_query::{Engine, ErrorKind};
+use watershed_query::{Engine, ErrorKind, QueryError};
 use watershed_schema::{Seq, ShardId, TenantId};
 
 use super::cold::{Cold, HOUR_US, LIMITS, SHARD, number};
@@ -368,5 +368,44 @@ async fn slow_search_streams_rows_and_reports_where_to_continue() {
                 .await,
             rest
         );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_search_fails_on_the_same_rows_as_a_quick_one() {
+    let mut world = World::new().await;
+    for (shard, at_us, actor) in [(0, 30, "1"), (0, 10, "word"), (1, 20, "1")] {
+        let event = Event {
+            trace: Some("same".to_owned()),
+            actor: Some(actor.to_owned()),
+            ..Event::random(&mut world.rng, TENANT, at_us)
+        };
+        world.hot.push_events(ShardId(shard), &[event]);
+    }
+    let rows = "FROM events WHERE CAST(actor_id AS INT) = 1";
+    let groups = "GROUP BY 1 ORDER BY max(timestamp) DESC";
+    for (sql, fails) in [
+        (format!("{rows} ORDER BY timestamp DESC LIMIT 2"), false),
+        (format!("{rows} ORDER BY timestamp DESC LIMIT 3"), true),
+        (format!("{rows} {groups} LIMIT 2"), true),
+    ] {
+        for stalled in [None, Some(ShardId(1))] {
+            let (engine, tenant) = (world.engine(), TenantId::default());
+            let sql = format!("SELECT trace_id {sql}");
+            world.hot.stalled_shard.send_replace(stalled);
+            let all = async {
+                let mut batches = engine.sql(&tenant, &sql, None).await?.batches;
+                while batches.try_next().await?.is_some() {
+                    world.hot.stalled_shard.send_replace(None);
+                }
+                Ok::<_, QueryError>(())
+            };
+            let error = all.await.err().map(|error| error.to_string());
+            assert_eq!(
+                error.as_ref().map(|error| error.contains("'word'")),
+                fails.then_some(true),
+                "{sql}, stalled: {stalled:?}: {error:?}"
+            );
+        }
     }
 }
