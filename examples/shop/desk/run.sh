@@ -2,7 +2,14 @@
 # Starts the queue, the model, the worker and the API on free loopback ports, prints DESK_URL, and stops them when it ends.
 : "${TELEMETRY_URL:?}"
 cd "$(dirname "$0")" || exit
-read -r api queue model < <(python3 -c 'import socket; s = [socket.create_server(("127.0.0.1", 0)) for _ in range(3)]; print(*(x.getsockname()[1] for x in s))')
+# A closed connection keeps each port in TIME_WAIT, so that the kernel gives it to no other program meanwhile.
+read -r api queue model < <(python3 -c '
+import socket
+for server in [socket.create_server(("127.0.0.1", 0)) for _ in range(3)]:
+    with socket.create_connection(server.getsockname()):
+        server.accept()[0].close()
+    print(server.getsockname()[1], end=" ")
+print()')
 export QUEUE_URL=redis://127.0.0.1:$queue MODEL_URL=http://127.0.0.1:$model/v1
 export OTEL_EXPORTER_OTLP_ENDPOINT=$TELEMETRY_URL OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf
 export OTEL_TRACES_EXPORTER=otlp OTEL_METRICS_EXPORTER=otlp OTEL_LOGS_EXPORTER=otlp OTEL_METRIC_EXPORT_INTERVAL=10000
