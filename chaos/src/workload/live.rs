@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use arrow::array::AsArray as _;
 use arrow::datatypes::{Int64Type, TimestampMicrosecondType};
-use futures::TryStreamExt as _;
+use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use tokio::time::{sleep, timeout};
 use watershed_client::{Client, Error, LiveQuery, LiveRows, Start};
 
@@ -15,6 +15,8 @@ use crate::random::Random;
 
 const STREAM: u64 = 9 << 8;
 const PAUSE: Duration = Duration::from_millis(200);
+/// The longest wait for a node's first news. It reads all shards ahead before them, and a query that leaves loses that work.
+const NEWS_DEADLINE: Duration = Duration::from_secs(60);
 
 struct Windows {
     followed: Arc<Followed>,
@@ -42,7 +44,7 @@ pub(super) async fn follow(followed: Arc<Followed>, number: u64, shared: Arc<Sha
     loop {
         let endpoint = &shared.endpoints[random.place(shared.endpoints.len())];
         let stay = Duration::from_secs(random.between(4, 15));
-        if let Ok(Err(error)) = timeout(stay, windows.read(endpoint)).await
+        if let Err(error) = windows.visit(endpoint, stay).await
             && !error.is_retryable()
         {
             windows.followed.complain(format!("live query: {error}"));
@@ -53,11 +55,27 @@ pub(super) async fn follow(followed: Arc<Followed>, number: u64, shared: Arc<Sha
 }
 
 impl Windows {
-    async fn read(&mut self, endpoint: &str) -> Result<(), Error> {
-        let client = Client::connect(endpoint)
-            .await?
-            .with_tenant(self.followed.tenant())?;
-        let mut updates = client.live(self.query.clone()).await?;
+    /// The stay begins with the first news.
+    async fn visit(&mut self, endpoint: &str, stay: Duration) -> Result<(), Error> {
+        let arrive = async {
+            let client = Client::connect(endpoint)
+                .await?
+                .with_tenant(self.followed.tenant())?;
+            let mut updates = client.live(self.query.clone()).await?;
+            // The first message only confirms the start.
+            self.read(updates.by_ref().take(2)).await?;
+            Ok::<_, Error>(updates)
+        };
+        let Ok(updates) = timeout(NEWS_DEADLINE, arrive).await else {
+            return Ok(());
+        };
+        timeout(stay, self.read(updates?)).await.unwrap_or(Ok(()))
+    }
+
+    async fn read(
+        &mut self,
+        mut updates: impl Stream<Item = Result<LiveRows, Error>> + Unpin,
+    ) -> Result<(), Error> {
         while let Some(update) = updates.try_next().await? {
             self.take(update);
         }
