@@ -21,6 +21,9 @@ use crate::{Progress, QueryError};
 /// Compressed bytes of a file that become columns at a time: some ten times as much is decoded.
 const SLICE_BYTES: u64 = 1 << 20;
 
+/// The columns by which [`exactly`] selects rows.
+const POSITION: [Column; 3] = [Column::Shard, Column::Sequence, Column::Timestamp];
+
 type Rows = futures::stream::SelectAll<SendableRecordBatchStream>;
 
 /// Reads the files of a view.
@@ -36,10 +39,9 @@ impl Reader<'_> {
         files: &[&FileOfView],
         wanted: &ShardRows,
     ) -> Result<Rows, QueryError> {
-        let schema = schema_of(Column::ALL);
         files
             .iter()
-            .map(|file| self.rows(file, wanted, &schema))
+            .map(|file| self.rows(file, wanted, &used_columns(&file.of_shard)))
             .collect()
     }
 
@@ -49,7 +51,7 @@ impl Reader<'_> {
         files: &[&FileOfView],
         wanted: &ShardRows,
     ) -> Result<Rows, QueryError> {
-        let schema = schema_of(&[Column::Shard, Column::Sequence, Column::Timestamp]);
+        let schema = schema_of(&POSITION);
         files
             .iter()
             .map(|file| self.rows(file, wanted, &schema))
@@ -105,6 +107,13 @@ impl Reader<'_> {
     }
 }
 
+/// Planning takes time for every column, which is most of the time for a small file.
+fn used_columns(file: &FileOfShard) -> SchemaRef {
+    let is_used =
+        |column: &Column| POSITION.contains(column) || !file.file.statistics.is_all_null(*column);
+    schema_of(&Vec::from_iter(Column::ALL.iter().copied().filter(is_used)))
+}
+
 fn slice_rows(file: &FileOfShard) -> usize {
     let row_bytes = (file.file.size / file.file.rows.max(1)).max(1);
     usize::try_from(SLICE_BYTES / row_bytes)
@@ -157,4 +166,32 @@ fn named(rows: &RecordBatch, column: Column) -> Result<&arrow::array::ArrayRef, 
 
 fn number(seq: i64) -> Seq {
     Seq(u64::try_from(seq).unwrap_or_default())
+}
+
+#[cfg(test)]
+mod tests {
+    use watershed_lake::{FileStatistics, FileToRead};
+
+    use super::*;
+
+    fn columns_read(statistics: FileStatistics) -> usize {
+        let file = FileToRead {
+            path: String::new(),
+            size: 1,
+            rows: 1,
+            owner: None,
+            statistics: Arc::new(statistics),
+        };
+        let (from, to) = (Seq(1), Seq(2));
+        used_columns(&FileOfShard { file, from, to }).fields().len()
+    }
+
+    #[test]
+    fn only_columns_that_are_known_to_be_empty_are_left_out() {
+        assert_eq!(columns_read(FileStatistics::default()), Column::ALL.len());
+        let mut empty = serde_json::to_value(FileStatistics::default()).unwrap();
+        empty["nulls"] = vec!["All"; Column::ALL.len()].into();
+        let empty = serde_json::from_value(empty).unwrap();
+        assert_eq!(columns_read(empty), POSITION.len());
+    }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cold::{Cold, HOUR_US, SHARD, id};
 use watershed_lake::{CompactionLimits, Rows, ShardRows, SnapshotRetention, StagedRange};
 use watershed_query::{Engine, History};
-use watershed_schema::{BatchBuilder, Column, Epoch, Seq, ShardId, TenantId};
+use watershed_schema::{BatchBuilder, Column, Epoch, Kind, Seq, ShardId, TenantId};
 use watershed_test_support::tenant;
 
 use crate::support::cold;
@@ -126,6 +126,61 @@ async fn events_come_in_order_each_once_before_and_after_compaction() {
         reported(&mut history(&engine, some).await, Seq(321)).await,
         expected(321..1_234)
     );
+}
+
+/// Each optional column has a value in one row of one file.
+#[tokio::test(flavor = "multi_thread")]
+async fn files_with_different_columns_give_whole_events() {
+    let is_optional = |column: &Column| {
+        !column.required()
+            && !matches!(column, Column::Shard | Column::Sequence | Column::Timestamp)
+    };
+    let optional = Vec::from_iter(Column::ALL.iter().copied().filter(is_optional));
+    let (cold, mut from) = (Cold::new().await, Seq::FIRST);
+    for columns in optional.chunks(25) {
+        let mut batch = BatchBuilder::new(TenantId::default(), 0);
+        for &column in columns {
+            batch.row(None, |row| {
+                row.str(Column::Id, column.name());
+                row.str(Column::Ns, "default");
+                row.str(Column::EventType, "log");
+                row.str(Column::EventName, "n");
+                row.int(Column::Timestamp, HOUR_US);
+                match column.kind() {
+                    Kind::Text | Kind::Json => row.str(column, "1"),
+                    Kind::Payload => row.json(column, r#"{"a":1}"#),
+                    Kind::Int | Kind::Int32 | Kind::Time => row.int(column, 1),
+                    Kind::Float => row.float(column, 1.0),
+                    Kind::Bool => row.bool(column, true),
+                    Kind::Bytes => row.bytes(column, b"1"),
+                }
+            });
+        }
+        let (from_seq, to_seq) = (from, Seq(from.0 + columns.len() as u64));
+        let rows = Rows {
+            shard: SHARD,
+            from_seq,
+            to_seq,
+            blocks: vec![(from, Arc::new(batch.finish().expect("rows")))],
+        };
+        let files = cold.lake.write(&rows, Epoch(1)).await.expect("writes");
+        cold.commit(vec![StagedRange {
+            shard: SHARD,
+            from_seq,
+            to_seq,
+            files,
+        }])
+        .await;
+        from = to_seq;
+    }
+    let (mut history, mut found) = (history(&cold.engine(), all()).await, Vec::new());
+    while let Some(step) = history.next_step().await.expect("reads") {
+        for row in step.blocks.iter().flat_map(|(_, batch)| batch.rows()) {
+            let is_set = |column: &Column| row.get(*column).expect("whole").is_some();
+            found.extend(optional.iter().copied().filter(is_set));
+        }
+    }
+    assert_eq!(found, optional);
 }
 
 #[tokio::test(flavor = "multi_thread")]
