@@ -71,7 +71,9 @@ fn on_volumes(cluster: &Cluster, command: &str) {
 
 fn full_disks(cluster: &Cluster, spans: &mut Spans) {
     cluster.note("filling the disks");
-    on_volumes(cluster, "! cat /dev/zero > ballast");
+    // Only what is free now, and not the reserve that a node releases meanwhile. The node may take the last pages first.
+    let fill = r"(head -c \$((\$(stat -f -c '%a * %S' .))) /dev/zero > ballast || true)";
+    on_volumes(cluster, fill);
     let log = r#"{"resourceLogs":[{"scopeLogs":[{"logRecords":[{"severityText":"INFO"}]}]}]}"#;
     until(|| match spans.post("/v1/logs", log) {
         Err(error) if error.contains("429") => Ok(()),
