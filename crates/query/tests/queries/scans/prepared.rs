@@ -76,11 +76,20 @@ impl Shop {
     }
 
     async fn prepare(&mut self, end_us: i64) {
-        let mut work = WorkAhead::new(&self.restart().await, Duration::ZERO);
         let statements = watershed_reports::summaries::statements(end_us, &Placeholders::default());
+        self.prepare_with(&statements, end_us).await;
+    }
+
+    /// Without the summaries of the views, which take most of the time.
+    async fn prepare_packs(&mut self) {
+        self.prepare_with(&[], END_US).await;
+    }
+
+    async fn prepare_with(&mut self, statements: &[String], end_us: i64) {
+        let mut work = WorkAhead::new(&self.restart().await, Duration::ZERO);
         let rounds = async {
             while !work
-                .for_views(&tenants(), &statements, end_us)
+                .for_views(&tenants(), statements, end_us)
                 .await
                 .expect("prepares")
             {}

@@ -319,7 +319,7 @@ async fn links_and_timelines_may_exceed_the_memory() {
         (0..12).for_each(|more| add_among(batch, tenant, n + more * 3 * TRACES, 20_000));
     })
     .await;
-    shop.prepare(END_US).await;
+    shop.prepare_packs().await;
     let engine = shop.restart().await;
     // Each takes at least 29 bytes, and a query holds a quarter of its memory of them at a time.
     let links =
@@ -363,7 +363,7 @@ async fn sessions_and_paths_hold_one_period_at_a_time() {
         (0..24).for_each(|more| add_among(batch, tenant, n + more * 3 * TRACES, 6_000));
     })
     .await;
-    shop.prepare(END_US).await;
+    shop.prepare_packs().await;
     let engine = shop.restart().await;
     let general = shop.restart().await.without(Optimization::ALL);
     let limits = Limits {
@@ -464,7 +464,7 @@ async fn after_a_start_no_settled_row_is_decoded_whatever_the_history() {
     ];
     for events in [add, add_more] {
         let mut shop = Shop::of(events).await;
-        shop.prepare(END_US).await;
+        shop.prepare_packs().await;
         for (kind, request) in requests
             .iter()
             .chain(&NUMBERED.map(|sql| ("sql", json!(sql))))

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use watershed_query::Optimization;
 use watershed_schema::{BatchBuilder, Column, DAY_US};
 
-use super::{END_US, HOUR_US, Shop, TRACES, reader};
+use super::{HOUR_US, Shop, TRACES, reader};
 
 /// Each user signs in on the last day, and on `DAYS` earlier ones. A device passes to another user each day.
 fn add<const DAYS: i64>(batch: &mut BatchBuilder, tenant: &str, user: i64) {
@@ -35,7 +35,7 @@ async fn month_of_links_and_traits_is_read_as_one_state() {
     let mut held = Vec::new();
     for events in [add::<2>, add::<20>] {
         let mut shop = Shop::of(events).await;
-        shop.prepare(END_US).await;
+        shop.prepare_packs().await;
         let general = shop.restart().await.without(Optimization::ALL);
         let expected = reader(&general).select::<Value>(sql).await.unwrap();
         assert_eq!(expected[0].to_string().matches("default-").count(), 2);
