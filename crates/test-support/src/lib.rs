@@ -59,10 +59,14 @@ pub fn require_root() {
 /// # Panics
 /// After a minute.
 pub async fn until(what: &str, mut done: impl AsyncFnMut() -> bool) {
-    let end = Instant::now() + Duration::from_secs(60);
+    let start = Instant::now();
+    let end = start + Duration::from_secs(60);
     while !done().await {
         assert!(Instant::now() < end, "timed out waiting for: {what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        // A check is often a query, which takes the processor from the work that it waits for.
+        let pause = start.elapsed() / 5;
+        tokio::time::sleep(pause.clamp(Duration::from_millis(50), Duration::from_millis(300)))
+            .await;
     }
 }
 

@@ -34,13 +34,15 @@ export const temporaryFolder = () => mkdtempSync(join(scratch, "data-"));
 
 /** Repeats assertions until they hold. @param {() => unknown} check */
 export async function eventually(check, deadlineMs = DEADLINE_MS) {
-  const deadline = Date.now() + deadlineMs;
+  const start = Date.now();
   for (;;) {
     try {
       return await check();
     } catch (error) {
-      if (Date.now() > deadline) throw error;
-      await pause(100);
+      const waited = Date.now() - start;
+      if (waited > deadlineMs) throw error;
+      // A check takes the processor from the work that it waits for.
+      await pause(Math.min(Math.max(100, waited / 5), 500));
     }
   }
 }
