@@ -122,3 +122,23 @@ test("the last page delivers its events as it ends, also without storage", async
     await expect("log_message", LOSSES, []);
   }
 });
+
+test("a request that outlived its page counts as lost only once its repeat has failed", async (t) => {
+  for (const [fate, losses] of [
+    ["pass", []],
+    [503, ["The script gave up 1 event: they expired"]],
+  ]) {
+    relay.fate = () => "pass";
+    const { page, expect } = await open(t, (url) => (url === "/elsewhere" ? "Elsewhere" : relayed()));
+    await expect("event_name", "event_type = 'page'", ["page_view"]);
+    await page.evaluate("watershed.track('Unheard')");
+    await page.goto(`${site}/elsewhere`);
+    await expect("event_name", "event_type = 'track'", ["Unheard"]);
+    relay.fate = (_, body) => (body.includes("Unheard") ? fate : "pass");
+    await page.goto(`${site}/back`);
+    await page.evaluate("watershed.flush()");
+    await page.evaluate("clockAhead = 25 * 3600e3; watershed.flush()");
+    await expect("log_message", LOSSES, losses);
+    await expect("event_name", "event_type = 'track'", ["Unheard"]);
+  }
+});

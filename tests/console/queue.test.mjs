@@ -22,7 +22,10 @@ const EMPTY = `for (const area of [localStorage, sessionStorage]) for (const nam
 /** The events in a request, or those that it reports. */
 const eventsIn = (body) =>
   [...body.matchAll(/"event-\d+"|"count":(\d+)/g)].reduce((sum, [, count = 1]) => sum + Number(count), 0);
-/** Keeps the number of events whose request was cut off by the end of its page in the window's name, since storage may be full. */
+/**
+ * Keeps the number of events whose request was cut off by the end of its page in the window's name, since storage may be full.
+ * A request that outlives its page gets a mark in its URL instead.
+ */
 const UNDER_WAY = `<script>{
   const { fetch } = window, add = (count) => { window.name = Number(window.name) + count };
   let isLeft = false;
@@ -30,9 +33,20 @@ const UNDER_WAY = `<script>{
   window.fetch = (url, options) => {
     const count = options.keepalive ? 0 : (${eventsIn})(options.body);
     add(count);
-    return fetch(url, options).finally(() => isLeft || add(-count));
+    return fetch(options.keepalive ? url + "?last" : url, options).finally(() => isLeft || add(-count));
   };
 }</script>`;
+/**
+ * Whether the node took a request, and the script can believe that it did not. The script takes a request that outlived
+ * its page for delivered only until another one fails, and then needs a response to its repeat.
+ */
+function isUnheard({ path, body, fate }, index, seen) {
+  if (fate !== "pass" || !path.endsWith("?last")) return fate === "unanswered";
+  const records = (text) => text.replace(/"sentAt":"[^"]*"/, "");
+  const later = seen.slice(index + 1);
+  const isRepeated = later.some((one) => one.fate === "pass" && records(one.body) === records(body));
+  return !isRepeated && later.some((one) => one.fate !== "pass");
+}
 
 const reasons = new Set();
 const SEEDS = process.env.SEED ? [Number(process.env.SEED)] : [1, 2, 3, 4, 5, 6];
@@ -104,8 +118,8 @@ for (const seed of SEEDS) {
         assert.equal(new Set(names).size, names.length, "an event is stored twice");
         const reports = await read("data", "event_name = 'script.dropped'");
         const counted = reports.reduce((sum, { data }) => sum + JSON.parse(data).count, 0);
-        const unanswered = relay.seen.filter(({ fate }) => fate === "unanswered").map(({ body }) => body);
-        const inDoubt = eventsIn(unanswered.join()) + Number(await page.evaluate("window.name"));
+        const unheard = relay.seen.filter(isUnheard).map(({ body }) => body);
+        const inDoubt = eventsIn(unheard.join()) + Number(await page.evaluate("window.name"));
         const missing = made - names.length;
         const figures = `${made} made, ${missing} missing, ${counted} counted, ${inDoubt} in doubt`;
         assert(missing <= counted && counted <= missing + inDoubt, figures);
