@@ -31,6 +31,26 @@ pub struct FileName {
     pub apart: Option<Uuid>,
 }
 
+impl FileName {
+    /// The numbers in the name of a staged file, `SHARD-FROM-TO-EPOCH….parquet`. Other engines pad
+    /// their numbers with zeros.
+    pub(crate) fn of(path: &str) -> Option<Self> {
+        let name = path.rsplit('/').next()?;
+        let mut parts = name.strip_suffix(".parquet")?.split('-');
+        let mut number = || {
+            let part = parts.next()?;
+            part.parse::<u64>().ok().filter(|n| n.to_string() == part)
+        };
+        Some(Self {
+            shard: ShardId(number()?.try_into().ok()?),
+            from_seq: Seq(number()?),
+            to_seq: Seq(number()?),
+            epoch: Epoch(number()?),
+            apart: None,
+        })
+    }
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct Folders(pub(crate) String);
 

@@ -248,6 +248,22 @@ async fn deletion_outlasts_the_loss_of_its_metadata_file_with_its_list_or_its_ca
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn abandoned_file_never_takes_the_place_of_a_later_one() {
+    // As text, the end of each abandoned range comes after that of the committed one.
+    for (end, epoch) in [(9, Epoch(0)), (9, EPOCH), (20, Epoch(0))] {
+        let mut table = Table::after(&[], 8).await;
+        table.world.request(OURS, (1, end), epoch).await;
+        table.world.commit(OURS, (1, 13), EPOCH).await;
+        table.world.commit(OURS, (13, 120), EPOCH).await;
+        let before = content(&table.world.table().await).await;
+        (table.world.on_disk(".avro").iter()).for_each(|file| fs::remove_file(file).unwrap());
+        let plan = Box::pin(table.repair(&TRIMMED)).await;
+        let after = content(&table.world.table().await).await;
+        assert!(after == before, "{end} {epoch}: {plan}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn loss_of_the_only_snapshot_is_repaired_from_the_data_files() {
     let steps = [Step::Append, Step::Abandon, Step::Compact, Step::Expire];
     Box::pin(Table::check(&steps, 4, false)).await;

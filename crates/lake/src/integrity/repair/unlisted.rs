@@ -11,11 +11,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use iceberg::spec::{DataFile, PartitionSpec, PartitionSpecRef, Struct, TableMetadata};
-use watershed_schema::Column;
+use watershed_schema::{Column, Epoch, Seq};
 
 use super::history::list_folder;
 use super::plan::Plan;
 use super::row_set::{RowSet, positions_in, ranges_of};
+use crate::format::paths::FileName;
 use crate::integrity::{archived_below, watermark_at};
 use crate::maintenance::compact::files::{Name, SETTLED};
 use crate::manifest_entry::Entry;
@@ -198,14 +199,16 @@ fn adding_up_to(sizes: &[(u64, u64)], sum: (u64, u64)) -> Option<Vec<usize>> {
 }
 
 /// Orders files that share rows. A rewrite comes after what it has read, and its name has a UUID of version 7.
-fn age_of(path: &str) -> (u8, String) {
+/// A range is staged again in a later epoch, or with the rows that have arrived since.
+fn age_of(path: &str) -> (u8, Option<(Epoch, Seq)>, String) {
     let name = Name::of(path);
     let rank = match name.kind {
         SETTLED | "compacted" => 2,
         "joined" => 1,
         _ => 0,
     };
-    (rank, name.rest.to_owned())
+    let staged = FileName::of(path).map(|it| (it.epoch, it.to_seq));
+    (rank, staged, name.rest.to_owned())
 }
 
 /// The entry of an intact file; `None` if it fits no partition of ours.

@@ -9,9 +9,9 @@ use iceberg::table::Table;
 use object_store::ObjectStoreExt as _;
 use uuid::Uuid;
 use uuid::fmt::Hyphenated;
-use watershed_schema::{Seq, ShardId};
 
 use crate::catalog::timeline::Timeline;
+use crate::format::paths::FileName;
 use crate::maintenance::compact::files::{Name, SETTLED};
 use crate::storage::{Files, failed};
 use crate::table::{archived_below, watermark_of};
@@ -48,8 +48,8 @@ impl Abandoned {
     }
 
     pub(super) fn includes(&self, name: &str, modified: DateTime<Utc>) -> bool {
-        let is_passed = |(shard, from)| from < archived_below(&self.watermark, shard);
-        modified < self.before && (is_of_commit(name) || staged_from(name).is_some_and(is_passed))
+        let is_passed = |it: FileName| it.from_seq < archived_below(&self.watermark, it.shard);
+        modified < self.before && (is_of_commit(name) || FileName::of(name).is_some_and(is_passed))
     }
 }
 
@@ -63,16 +63,4 @@ fn is_of_commit(name: &str) -> bool {
     };
     let id = id.get(..Hyphenated::LENGTH).map(Uuid::try_parse);
     matches!(id, Some(Ok(id)) if id.get_version_num() == 7)
-}
-
-/// The start of the range in the name of a staged file, `SHARD-FROM-TO-EPOCH….parquet`. Other engines
-/// pad their numbers with zeros.
-fn staged_from(name: &str) -> Option<(ShardId, Seq)> {
-    let mut parts = name.strip_suffix(".parquet")?.split('-');
-    let mut number = || {
-        let part = parts.next()?;
-        part.parse::<u64>().ok().filter(|n| n.to_string() == part)
-    };
-    let (shard, from, _to, _epoch) = (number()?, number()?, number()?, number()?);
-    Some((ShardId(shard.try_into().ok()?), Seq(from)))
 }
