@@ -1,6 +1,6 @@
 //! The tables that are rebuilt from the events of a random workload equal the database, whatever fails.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use fastrand::Rng;
 use serde_json::{Map, Value};
@@ -108,9 +108,10 @@ async fn from_events(pair: &Pair) -> Tables {
             _ => drop(tables.insert((table.to_owned(), row["id"].as_i64().unwrap()), row)),
         }
     }
-    let columns = pair.postgres.psql("SELECT table_name || '.' || column_name || ' ' FROM information_schema.columns WHERE table_schema = 'public'");
+    let columns = pair.postgres.psql("SELECT table_name || '.' || column_name FROM information_schema.columns WHERE table_schema = 'public'");
+    let columns = BTreeSet::from_iter(columns.lines());
     for ((table, _), row) in &mut tables {
-        row.retain(|name, value| !value.is_null() && columns.contains(&format!("{table}.{name} ")));
+        row.retain(|name, value| !value.is_null() && columns.contains(&*format!("{table}.{name}")));
     }
     tables
 }
