@@ -9,6 +9,7 @@ mod history;
 mod lost_commit;
 mod plan;
 mod refill;
+mod rivals;
 mod row_set;
 mod table_file;
 mod unlisted;

@@ -146,6 +146,17 @@ impl Table {
         plan.describe().join("\n")
     }
 
+    /// A repair after the loss of all lists and manifests gives the same rows.
+    async fn survives_without_manifests(&mut self, case: &str) {
+        let before = content(&self.world.table().await).await;
+        for file in self.world.on_disk(".avro") {
+            fs::remove_file(file).expect("removes");
+        }
+        let plan = Box::pin(self.repair(&TRIMMED)).await;
+        let after = content(&self.world.table().await).await;
+        assert!(after == before, "{case}: {plan}");
+    }
+
     /// Commits and maintenance work, and a second repair finds nothing.
     async fn assert_healthy(&mut self) {
         let pinned = self.world.lake.pin().await.expect("pins");
@@ -248,19 +259,52 @@ async fn deletion_outlasts_the_loss_of_its_metadata_file_with_its_list_or_its_ca
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn abandoned_file_never_takes_the_place_of_a_later_one() {
-    // As text, the end of each abandoned range comes after that of the committed one.
-    for (end, epoch) in [(9, Epoch(0)), (9, EPOCH), (20, Epoch(0))] {
+async fn abandoned_file_never_takes_the_place_of_a_committed_one() {
+    // Shorter and longer, in an earlier, the same and a later epoch.
+    for (end, epoch) in [9, 20]
+        .into_iter()
+        .flat_map(|end| [0, 1, 2].map(|it| (end, it)))
+    {
         let mut table = Table::after(&[], 8).await;
-        table.world.request(OURS, (1, end), epoch).await;
+        table.world.request(OURS, (1, end), Epoch(epoch)).await;
         table.world.commit(OURS, (1, 13), EPOCH).await;
         table.world.commit(OURS, (13, 120), EPOCH).await;
-        let before = content(&table.world.table().await).await;
-        (table.world.on_disk(".avro").iter()).for_each(|file| fs::remove_file(file).unwrap());
-        let plan = Box::pin(table.repair(&TRIMMED)).await;
-        let after = content(&table.world.table().await).await;
-        assert!(after == before, "{end} {epoch}: {plan}");
+        Box::pin(table.survives_without_manifests(&format!("{end} {epoch}"))).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn abandoned_file_of_two_shards_takes_the_place_of_neither() {
+    let mut table = Table::after(&[], 8).await;
+    table.world.commit(THEIRS, (1, 100), EPOCH).await;
+    let runs = [rows(THEIRS, (100, 101), "{}"), rows(OURS, (1, 9), "{}")];
+    let pinned = table.world.lake.pin().await.unwrap();
+    let written = table.world.lake.write_together(&pinned, &runs, EPOCH);
+    written.await.unwrap();
+    table.world.commit(THEIRS, (100, 102), EPOCH).await;
+    table.world.commit(OURS, (1, 13), EPOCH).await;
+    Box::pin(table.survives_without_manifests("")).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn longer_abandoned_file_brings_no_deleted_row_back() {
+    let mut table = Table::after(&[], 8).await;
+    // One of its files has the rows of a committed one and row 15, which is deleted.
+    table.world.request(OURS, (1, 16), Epoch(0)).await;
+    table.world.commit(OURS, (1, 13), EPOCH).await;
+    table.world.commit(OURS, (13, 120), EPOCH).await;
+    let filter = DeleteFilter::Tenant {
+        ns: "other".to_owned(),
+        rows: DeletedRows::Actors(["actor-1".to_owned()].into()),
+    };
+    let (lake, limits) = (&table.world.lake, CompactionLimits::default());
+    while lake
+        .delete(&filter, &limits, EPOCH)
+        .await
+        .unwrap()
+        .is_some()
+    {}
+    Box::pin(table.survives_without_manifests("")).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -307,13 +351,7 @@ async fn loss_of_all_lists_and_manifests_brings_no_deleted_row_back() {
         Step::Append,
     ];
     let mut table = Box::pin(Table::after(&steps, 6)).await;
-    let before = content(&table.world.table().await).await;
-    (table.world.on_disk(".avro").iter()).for_each(|file| fs::remove_file(file).unwrap());
-    let plan = Box::pin(table.repair(&TRIMMED)).await;
-    assert!(
-        content(&table.world.table().await).await == before,
-        "{plan}"
-    );
+    Box::pin(table.survives_without_manifests("")).await;
     Box::pin(table.assert_healthy()).await;
 }
 

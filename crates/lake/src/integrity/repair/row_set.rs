@@ -1,10 +1,11 @@
 //! Sets of rows by their positions, with a bit for each. Two files that share a position have the same event.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
 use watershed_schema::{Column, DeletedRows, Seq, ShardId};
 
+use super::rivals::Groups;
 use crate::manifest_entry::Entry;
 use crate::read::by_seq::range_of;
 use crate::read::columns::{each_batch, numbers_of};
@@ -51,6 +52,34 @@ impl RowSet {
             }
         }
         Ok(())
+    }
+}
+
+/// The rows of numbered files, which are added in ascending order.
+#[derive(Default)]
+pub(super) struct Holders(BTreeMap<u64, Vec<(usize, [u64; WORDS])>>);
+
+impl Holders {
+    pub(super) fn add(&mut self, file: usize, positions: &[u64]) {
+        for (chunk, word, bit) in positions.iter().copied().map(RowSet::place) {
+            let files = self.0.entry(chunk).or_default();
+            let (_, words) = match files.last_mut() {
+                Some(last) if last.0 == file => last,
+                _ => files.push_mut((file, [0; WORDS])),
+            };
+            words[word] |= bit;
+        }
+    }
+
+    pub(super) fn groups(&self) -> Groups {
+        let mut groups = Groups::new();
+        for files in self.0.values() {
+            groups.extend((0..CHUNK_BITS).map(RowSet::place).map(|(_, word, bit)| {
+                let having = files.iter().filter(|(_, words)| words[word] & bit != 0);
+                having.map(|(file, _)| *file).collect()
+            }));
+        }
+        groups
     }
 }
 

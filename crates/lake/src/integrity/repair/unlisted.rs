@@ -2,11 +2,11 @@
 //!
 //! A table's folder also has files that must not come back: staged ones, those that were replaced or
 //! deleted, and the remains of failed attempts. Staged files are above the watermark. Of files that
-//! share a row, a listed one wins, and otherwise the one that was written last. A file that a deletion
-//! has dropped whole shares no row, so the rest is compared with the numbers of rows and bytes that
-//! the metadata records. A file is left out if that does not settle whether it has deleted rows.
+//! share a row, a listed one wins, then the last rewrite, then those that leave out no row. A file that
+//! a deletion has dropped whole shares no row, so the rest is compared with the numbers of rows and bytes
+//! that the metadata records. A file is left out if that does not settle whether it has deleted rows.
 
-use std::cmp::Reverse;
+use std::cmp::{Reverse, max_by_key};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -15,7 +15,8 @@ use watershed_schema::{Column, Epoch, Seq};
 
 use super::history::list_folder;
 use super::plan::Plan;
-use super::row_set::{RowSet, positions_in, ranges_of};
+use super::rivals::losers;
+use super::row_set::{Holders, RowSet, positions_in, ranges_of};
 use crate::format::paths::FileName;
 use crate::integrity::{archived_below, watermark_at};
 use crate::maintenance::compact::files::{Name, SETTLED};
@@ -29,6 +30,8 @@ use crate::{LakeError, Pinned, Watermark};
 
 /// The steps of the search for files that add up to a surplus.
 const STEPS_MAX: usize = 1 << 20;
+/// The rank of a file that is no rewrite, in [`age_of`].
+const STAGED: u8 = 0;
 
 /// The facts about the files that are looked for.
 #[derive(Debug, Default)]
@@ -68,18 +71,32 @@ impl<'a> Search<'a> {
         let mut candidates = self.candidates().await?;
         candidates.sort_by_cached_key(|one| Reverse(age_of(one.file.file_path())));
         let ranges = Vec::from_iter(candidates.iter().flat_map(|one| ranges_of(&one.entry)));
-        let (mut taken, mut distinct) = (RowSet::default(), Vec::new());
+        let (mut taken, mut free) = (RowSet::default(), Vec::new());
         (taken.add_files(self.pinned, &self.plan.kept, &ranges)).await?;
+        let mut holders = Holders::default();
         for candidate in candidates {
             let file = &candidate.entry.file;
             let positions = positions_in(self.pinned, &file.path, file.size).await?;
-            if !positions.iter().any(|one| taken.contains(*one)) {
-                positions.into_iter().for_each(|one| taken.insert(one));
-                distinct.push(candidate);
+            if positions.iter().any(|one| taken.contains(*one)) {
+                continue;
             }
+            match age_of(&file.path) {
+                (STAGED, ..) => holders.add(free.len(), &positions),
+                _ => positions.into_iter().for_each(|one| taken.insert(one)),
+            }
+            free.push(candidate);
         }
-        let found = self.without_deleted(distinct).into_iter();
-        Ok(found.map(|one| (one.spec, one.file)).collect())
+        let [by_age, by_rows] = losers(&holders.groups()).map(|losers| {
+            let distinct = (0..free.len()).filter(|at| !losers.contains(at));
+            self.without_deleted(distinct.map(|at| &free[at]).collect())
+        });
+        // More rows are not always better: an abandoned file may have some that were deleted since.
+        let found = max_by_key(by_rows, by_age, |files| {
+            let rows: u64 = files.iter().map(|one| one.entry.file.rows).sum();
+            (Some(rows) == self.wanted.rows, rows)
+        });
+        let listed = |one: &Candidate| (Arc::clone(&one.spec), one.file.clone());
+        Ok(found.into_iter().map(listed).collect())
     }
 
     async fn candidates(&self) -> Result<Vec<Candidate>, LakeError> {
@@ -107,7 +124,7 @@ impl<'a> Search<'a> {
         Ok(candidates)
     }
 
-    fn without_deleted(&self, candidates: Vec<Candidate>) -> Vec<Candidate> {
+    fn without_deleted<'c>(&self, candidates: Vec<&'c Candidate>) -> Vec<&'c Candidate> {
         let (table, wanted) = (self.pinned.table.metadata(), self.wanted);
         let rows: u64 = candidates.iter().map(|one| one.entry.file.rows).sum();
         let bytes: u64 = candidates.iter().map(|one| one.entry.file.size).sum();
@@ -115,7 +132,7 @@ impl<'a> Search<'a> {
             return candidates;
         }
         let untouched_from = after_deletions(table);
-        let is_untouched = |one: &Candidate| {
+        let is_untouched = |one: &&Candidate| {
             let ranges = ranges_of(&one.entry);
             untouched_from.as_ref().is_some_and(|from| {
                 let is_later = |(shard, of): &(_, std::ops::Range<_>)| {
@@ -205,7 +222,7 @@ fn age_of(path: &str) -> (u8, Option<(Epoch, Seq)>, String) {
     let rank = match name.kind {
         SETTLED | "compacted" => 2,
         "joined" => 1,
-        _ => 0,
+        _ => STAGED,
     };
     let staged = FileName::of(path).map(|it| (it.epoch, it.to_seq));
     (rank, staged, name.rest.to_owned())
